@@ -80,12 +80,12 @@ def _with_scalar(name: str, value: int | str, records: Iterable[Recorded]) -> li
     candidates = []
     for record in records:
         passing = (record.details.names or {}).get(name)
-        may_be_equal = (
-            passing is None
-            or part_digest in record.fingerprint.parts
-            or (passing.digest or record.fingerprint.arguments).startswith(digest)
-        )
-        if may_be_equal:
+        if passing is None:  # The record does not list this argument, so nothing is known.
+            candidates.append(record)
+            continue
+        # The value's digest is among the parts, or with its name, or is that of all arguments if it was the only one.
+        own_digest = passing.digest or record.fingerprint.arguments
+        if part_digest in record.fingerprint.parts or own_digest.startswith(digest):
             candidates.append(record)
     return candidates
 
@@ -98,7 +98,8 @@ def spellings(parameters: ParameterNames, value_by_name: Mapping[str, Any]) -> I
     leading = list(takewhile(value_by_name.__contains__, parameters.declared))
     for count in range(len(leading), -1, -1):
         keywords = dict(value_by_name)
-        yield Arguments(tuple(map(keywords.pop, leading[:count])), keywords)
+        positional = tuple(keywords.pop(name) for name in leading[:count])
+        yield Arguments(positional, keywords)
 
 
 def changed_names(
@@ -131,7 +132,7 @@ class _NamedCall(NamedTuple):
 
     def changed_since(self, recorded: Fingerprint, names: Mapping[str, PassedArgument]) -> set[str]:
         """Return the names of the arguments that differ from those of a record that lists its `names`."""
-        changed = self.value_by_name.keys() ^ names.keys()
+        changed = self.value_by_name.keys() ^ names.keys()  # the added and the removed ones
         for index, (name, passing) in enumerate(names.items()):
             if name in self.value_by_name and not self._is_unchanged(recorded, name, passing, index):
                 changed.add(name)
@@ -161,7 +162,7 @@ class _NamedCall(NamedTuple):
         recorded_count = recorded_argument_count(recorded)
         single_names = [{name} for name in declared if name in given]
         for added in (set(), given.keys() & ignored, set(given), *single_names):
-            if recorded_count in (None, len(given) - len(added)):
+            if recorded_count is None or recorded_count == len(given) - len(added):
                 yield from self._changes_besides(added, recorded)
         has_one_parameter = len(declared) == 1 and self.parameters.extra is None
         # If the function takes only one argument, nothing else can have changed.

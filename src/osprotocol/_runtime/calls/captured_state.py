@@ -20,7 +20,7 @@ from functools import partial
 from itertools import count
 from operator import attrgetter, itemgetter, methodcaller
 from types import BuiltinFunctionType, CodeType, FunctionType, MethodType, ModuleType
-from typing import Any
+from typing import Any, TypeAlias
 
 from pydantic import BaseModel
 
@@ -37,12 +37,12 @@ from osprotocol._values.inspection.kinds import LIVE_KINDS, attributes_of, is_na
 from osprotocol._values.inspection.streams import in_memory_content, is_single_use
 from osprotocol.workflow import Workflow
 
-_MAX_PARTS, _REDUCED_MAX_PARTS, _PARTS_PER_PASS = 50_000, 2_000, 200_000
-"""One call may read `_MAX_PARTS` items and attributes, or `_REDUCED_MAX_PARTS` once its pass has read `_PARTS_PER_PASS`
-in all.
-
-The lower limit keeps a loop over large objects fast.
-"""
+_MAX_PARTS = 50_000
+"""How many *parts*, meaning items and attributes, one call may read."""
+_PARTS_PER_PASS = 200_000
+"""Once a pass has read this many parts, its calls get a lower limit. That keeps a loop over large objects fast."""
+_REDUCED_MAX_PARTS = 2_000
+"""That lower limit, which also applies to the private data of a library's object."""
 _MAX_DEPTH = 16
 """How deeply live values may be nested. Anything deeper counts as unknown."""
 TOPIC_ATTRIBUTE = "__osp_topic__"
@@ -64,14 +64,23 @@ _SERVICE_LIBRARIES = (
 """Libraries whose objects, such as locks and queues, have only changing state. Their insides are never read."""
 
 
+_Group: TypeAlias = list[Any]
+"""One of the seven lists of facts in a `CapturedState`. The list itself is passed around, and compared with ``is``."""
+
+
 class CapturedState:
     """The facts about a step's function and its live objects, grouped by what a difference would prove.
 
-    The first seven attributes are the groups. They must have the same names as the fields of `IdentityDigests`.
+    `Identity` creates one for each call, and calls `add` and `add_variables`. The first seven attributes are the
+    groups, each a `_Group`. Their names must be those of the fields of `IdentityDigests`.
+
+    The walk starts with `held` as its *current group*, and continues with `attributes` inside a live object. Data goes
+    to the current group, and the names of functions and types go to `_kinds_for` that group.
 
     Args:
         scope: the variables that exist outside the workflow's runs.
-        moved: the packages to treat as installed although they are not, or the reverse.
+        moved: the packages to treat as installed although they are not, or the reverse. `Identity.variants` uses this
+            to compute what an earlier deploy has recorded.
         is_portable: leave out what depends on the version of Python or of a library. Release 0.2.0 did not.
 
     Attributes:
@@ -101,13 +110,13 @@ class CapturedState:
     """
 
     def __init__(self, scope: ModuleScope, moved: frozenset[str] = frozenset(), *, is_portable: bool = True) -> None:
-        self.text: list[Any] = []
-        self.kinds: list[Any] = []
-        self.names: list[Any] = []
-        self.held: list[Any] = []
-        self.attributes: list[Any] = []
-        self.state: list[Any] = []
-        self.private: list[Any] = []
+        self.text: _Group = []
+        self.kinds: _Group = []
+        self.names: _Group = []
+        self.held: _Group = []
+        self.attributes: _Group = []
+        self.state: _Group = []
+        self.private: _Group = []
         self.library_objects: list[Any] = []
         self.iterators: list[Any] = []
         self.watched: list[tuple[Any, bytes]] = []
@@ -130,9 +139,9 @@ class CapturedState:
         parts_allowed = self._parts_left
         try:
             if function is not None:
-                self._add_value(function, None, self.held, 0)
+                self._add_value(function, path=None, group=self.held, depth=0)
             if arguments is not None:
-                self._add_omitted_parts(arguments, self.held, 0)
+                self._add_omitted_parts(arguments, self.held, depth=0)
         # A value may be too large, a thread may be changing it, or its own code may raise.
         except Exception:  # noqa: BLE001
             self.is_cut, self._parts_left = True, 0
@@ -146,33 +155,41 @@ class CapturedState:
         """
         for name, value in variables:
             cls = type(value)
-            if cls.__module__ == "builtins" or kind_of(value) == "atom" or not self._is_library(cls.__module__):
-                inner = CapturedState(self._scope, self._moved, is_portable=self._is_portable)
-                inner.add(value, None)
-                self.packages |= inner.packages
-                self.groups_with_legacy_digest |= {"state"} if inner.groups_with_legacy_digest else set()
-                facts = repr([inner.names, inner.held, inner.attributes])
-                self.state += [] if run_id in facts else [(name, facts)]
+            is_plain = cls.__module__ == "builtins" or kind_of(value) == "atom"
+            if not is_plain and self._is_library(cls.__module__):
+                continue
+            inner = CapturedState(self._scope, self._moved, is_portable=self._is_portable)
+            inner.add(value, None)
+            self.packages |= inner.packages
+            if inner.groups_with_legacy_digest:
+                self.groups_with_legacy_digest.add("state")
+            facts = repr([inner.names, inner.held, inner.attributes])
+            if run_id not in facts:
+                self.state.append((name, facts))
 
     def _is_library(self, module: str) -> bool:
         """Return whether to treat a module as a library, and note its package if a deploy could change the answer."""
         package = package_of(module)
         if package != self._scope.package and not self._scope.is_infrastructure(module):
             self.packages.add(package)
-        return self._scope.is_library(module) != (package in self._moved)
+        is_installed = self._scope.is_library(module)
+        return not is_installed if package in self._moved else is_installed
 
-    def _group_name(self, facts: list[Any]) -> str:
-        """Return the name of the group that a list of facts is."""
-        return next(name for name in ("text", "kinds", "held", "attributes") if getattr(self, name) is facts)
+    def _kinds_for(self, group: _Group) -> _Group:
+        """Return the group for the names of functions and types. Inside a live object, they count as its attributes."""
+        return self.kinds if group is self.held else group
 
-    def _add_value(self, value: Any, path: Path, group: list[Any], depth: int) -> None:
+    def _group_name(self, group: _Group) -> str:
+        """Return the name of the attribute that holds a group."""
+        return next(name for name in ("text", "kinds", "held", "attributes") if getattr(self, name) is group)
+
+    def _add_value(self, value: Any, path: Path, group: _Group, depth: int) -> None:
         """Collect the facts about any value.
 
         Args:
             value: the value.
             path: how the value is reached from the step's function or arguments; None for the function itself.
-            group: where facts about data go: `held`, or `attributes` once the walk is inside a live object. Facts about
-                types and function names go to `kinds` in the first case, and stay in `attributes` in the second.
+            group: the current group, `held` or `attributes`.
             depth: how deeply the value is nested.
         """
         kind = kind_of(value)
@@ -219,29 +236,31 @@ class CapturedState:
         """Return whether a class is a library's and is compared by identity, as a client is."""
         return not _compares_by_value(cls) and self._is_library(cls.__module__)
 
-    def _add_data(self, value: Any, path: Path, group: list[Any], depth: int) -> None:
+    def _add_data(self, value: Any, path: Path, group: _Group, depth: int) -> None:
         """Collect the content and the types of a value that is data, and the facts about live values inside it.
 
         Raises:
             TooLargeError: the call has read as many parts as it may.
         """
         content = ContentReader(self._parts_left - 1, is_portable=self._is_portable)
-        group.append((path, text := canonical_json(content.read(value, path))))
+        content_json = canonical_json(content.read(value, path))
+        group.append((path, content_json))
         if content.has_legacy_digest:
             self.groups_with_legacy_digest |= {"kinds", self._group_name(group)}
         if isinstance(value, BaseModel) and self._scope.is_infrastructure(type(value).__module__):
             self.library_dependent_groups |= {"kinds", self._group_name(group)}
         if group is self.held and kind_of(value) != "atom":
-            self.watched.append((value, text))
+            self.watched.append((value, content_json))
         self._parts_left = content.parts_left
         if self._parts_left < 0:
             raise TooLargeError
-        (self.kinds if group is self.held else group).extend(content.types)
+        self._kinds_for(group).extend(content.types)
         if kind_of(value) != "atom":
+            # A tuple cannot change, but its items may.
             self.mutable += value if type(value) is tuple else (value,)
         self._add_omitted_parts(content, group, depth + 1)
 
-    def _add_omitted_parts(self, content: ContentReader, group: list[Any], depth: int) -> None:
+    def _add_omitted_parts(self, content: ContentReader, group: _Group, depth: int) -> None:
         """Collect the facts about what a `ContentReader` left out of its JSON: private attributes and live values."""
         self.is_opaque |= content.has_secret
         self.is_unknown |= content.is_cut
@@ -250,14 +269,14 @@ class CapturedState:
         for path, live in content.live:
             self._add_value(live, path, group, depth)
 
-    def _add_iterator(self, iterator: Any, path: Path, group: list[Any]) -> None:
+    def _add_iterator(self, iterator: Any, path: Path, group: _Group) -> None:
         """Collect the unread content of an in-memory stream. Any other iterator cannot be read, and sets a flag."""
         content = in_memory_content(iterator)
         # `itertools.count` usually supplies ids, so it does no harm if a replay leaves it at another number.
         if is_single_use(iterator) and type(iterator) is not count:
             self.iterators.append(iterator)
         if content is not None:
-            self._add_data(content, path, group, 0)
+            self._add_data(content, path, group, depth=0)
             self.watched.append((iterator, _content_of(iterator)))
             self.mutable.append(iterator)
         elif is_single_use(iterator):
@@ -265,7 +284,7 @@ class CapturedState:
         else:
             self.is_opaque = True
 
-    def _add_callable(self, function: Any, path: Path, name: str | None, group: list[Any], depth: int) -> None:
+    def _add_callable(self, function: Any, path: Path, name: str | None, group: _Group, depth: int) -> None:
         """Collect a callable's name and module, and what it is bound to. `name` is its name in the scope, if any."""
         if isinstance(function, partial):
             parts: dict[Any, Any] = {"function": function.func, **dict(enumerate(function.args)), **function.keywords}
@@ -281,9 +300,11 @@ class CapturedState:
         if type(function) is StepMethod:
             function = function.__wrapped__
         origin, package = origin_of(function)
-        kinds, module = self.kinds if group is self.held else group, getattr(function, "__module__", None)
+        kinds = self._kinds_for(group)
+        module = getattr(function, "__module__", None)
         if isinstance(function, FunctionType) and function.__code__.co_name == "<lambda>":
-            self._add_lambda(function.__code__, path, self.text if path is None else group)
+            is_step_function = path is None
+            self._add_lambda(function.__code__, path, self.text if is_step_function else group)
         elif module != "builtins" and self._scope.is_library(str(module)):
             self.library_dependent_groups.add(self._group_name(kinds))
         if self._is_portable and (portable := _portable_origin(origin, package)):
@@ -294,7 +315,7 @@ class CapturedState:
         if isinstance(function, FunctionType):
             self._add_function(function, path, name, group, depth)
 
-    def _add_lambda(self, code: CodeType, path: Path, group: list[Any]) -> None:
+    def _add_lambda(self, code: CodeType, path: Path, group: _Group) -> None:
         """Collect the names and constants in a lambda, from its source if possible and otherwise from its bytecode.
 
         Its syntax goes to `state`, because other syntax alone does not prove another step.
@@ -308,7 +329,7 @@ class CapturedState:
         if path is None:
             self.lambda_code = code
 
-    def _add_function(self, function: FunctionType, path: Path, name: str | None, group: list[Any], depth: int) -> None:
+    def _add_function(self, function: FunctionType, path: Path, name: str | None, group: _Group, depth: int) -> None:
         """Collect what a Python function holds: the variables in its closure, and its defaults.
 
         None of that is read if the function's qualified name, or a variable outside the run, identifies it.
@@ -317,9 +338,11 @@ class CapturedState:
         # Our own functions are either wrappers, such as that of `@step`, or an adapter's step with a topic.
         if not is_user_code(code.co_filename):
             portable_topic, legacy_topic = vars(function).get(TOPIC_ATTRIBUTE, ("", ""))
-            if topic := portable_topic if self._is_portable else legacy_topic:
+            topic = portable_topic if self._is_portable else legacy_topic
+            if topic:
                 self.text.append((path, topic))
-                self.groups_with_legacy_digest |= {"text"} if portable_topic != legacy_topic else set()
+                if portable_topic != legacy_topic:
+                    self.groups_with_legacy_digest.add("text")
                 self.is_opaque |= topic.startswith(TIMELESS_TOPIC_PREFIX)
             if hasattr(function, "__wrapped__"):
                 self._add_value(function.__wrapped__, path, group, depth)
@@ -332,11 +355,11 @@ class CapturedState:
             return
         self._seen.add(id(function))
         self.mutable.append(function)
-        parts = {name: cell.cell_contents for name, cell in cells_of(function) if not self._scope.has_cell(cell)}
+        parts = {key: cell.cell_contents for key, cell in cells_of(function) if not self._scope.has_cell(cell)}
         parts |= {str(index): default for index, default in enumerate(function.__defaults__ or ())}
         parts |= function.__kwdefaults__ or {}
         if parts:
-            (self.kinds if group is self.held else group).append((path, sorted(parts)))
+            self._kinds_for(group).append((path, sorted(parts)))
         for key, part in parts.items():
             self._add_value(part, (path, key), group, depth)
 
@@ -351,6 +374,7 @@ class CapturedState:
             group.append((path, getattr(instance, "__name__", "")))
             return
         if cls in (attrgetter, itemgetter, methodcaller):
+            # These keep their constructor's arguments where only pickling reveals them.
             self._add_value(instance.__reduce__()[1], path, self.held, depth)
         group.append((path, cls.__name__))
         if callable(instance) and (wrapped := attributes_of(instance).get("__wrapped__")) is not None:
@@ -365,13 +389,7 @@ class CapturedState:
             self.is_opaque = True
             self.is_unknown |= _compares_by_value(cls)
         if self._is_library_service(cls):
-            self.is_opaque = True
-            self.library_objects.append(instance)
-            private_data, is_complete = _private_data_of(instance)
-            self.private.append((path, private_data))
-            self.is_private_cut |= not is_complete
-            public = [value for name, value in attributes_of(instance).items() if name[0] != "_"]
-            self.iterators += filter(is_single_use, public)
+            self._add_library_service(instance, path)
         if attributes:
             self.mutable.append(instance)
         # Clear the flag for a moment, to learn whether this object's own attributes set it.
@@ -381,6 +399,16 @@ class CapturedState:
         # An object that is compared by value may have that value in the part that cannot be read.
         self.is_unknown |= self.is_opaque and _compares_by_value(cls)
         self.is_opaque |= was_opaque
+
+    def _add_library_service(self, instance: Any, path: Path) -> None:
+        """Collect the private data of a library's object, such as a client, and the iterators that it exposes."""
+        self.is_opaque = True
+        self.library_objects.append(instance)
+        private_data, is_complete = _private_data_of(instance)
+        self.private.append((path, private_data))
+        self.is_private_cut |= not is_complete
+        public = [value for name, value in attributes_of(instance).items() if name[0] != "_"]
+        self.iterators += filter(is_single_use, public)
 
 
 def has_changed(watched: Any, before: bytes) -> bool:
@@ -403,12 +431,14 @@ def _private_data_of(instance: Any) -> tuple[list[Any], bool]:
     The objects of the same library inside it are read too. Any other live value makes the result incomplete.
     """
     library = type(instance).__module__.partition(".")[0]
+    if library in _SERVICE_LIBRARIES:
+        return [], False
     contents: list[Any] = []
     pending, seen = [instance], {id(instance)}
-    is_complete = library not in _SERVICE_LIBRARIES
+    is_complete = True
     with suppress(TooLargeError):
         content = ContentReader(_REDUCED_MAX_PARTS)
-        for holder in pending if library not in _SERVICE_LIBRARIES else ():
+        for holder in pending:  # The list grows during the loop.
             contents.append(canonical_json(content.read(remove_item_notes(attributes_of(holder)))))
             own_library_by_id = {
                 id(live): live for _, live in content.live if str(type(live).__module__).partition(".")[0] == library

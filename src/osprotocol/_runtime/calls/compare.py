@@ -10,6 +10,8 @@ call takes its outcome at any position. An *undone* record is a step without a v
 it again under its old idempotency key. A false match skips an effect and a false mismatch repeats one, so a person
 decides about an uncertain `Match`.
 
+`MatchResult` grades a match, from OTHER through the uncertain CHANGED and ALIKE to SAME; `identity.py` has the rules.
+
 A record is *provisionally matched* if it was given to a call with other arguments, because of `ignore_changes` or a
 person's ``accept``. Suppose the journal has ``send("Hi")``, and new code calls ``send("Hello")`` there with that
 argument ignored. If the code later calls ``send("Hi")`` after all, the record went to the wrong call, and a person
@@ -114,9 +116,9 @@ class Matcher:
         """
         cursor = self._caller.cursor
         recorded = self._history.recorded.get(position)
-        has_provisional_match = bool(self.provisional_matches) and self._check_provisional_match(
-            position, call, recorded
-        )
+        has_provisional_match = False
+        if self.provisional_matches:
+            has_provisional_match = self._settle_provisional_match(position, call, recorded)
         if recorded is None:
             if not cursor.is_caught_up:
                 self.new_calls[position] = call
@@ -127,7 +129,7 @@ class Matcher:
         if recorded.is_attention:
             return None  # The record is not an operation, but a question to a person about this call.
         if not call.has_name_of(recorded):
-            return self._accept_or_conflict(call, recorded, None)
+            return self._accept_or_conflict(call, recorded, parts=None)
         parts = call.differing(recorded)
         if parts is None:
             self._note_same_call(position, call, recorded)
@@ -136,8 +138,8 @@ class Matcher:
             return recorded
         return self._accept_or_conflict(call, recorded, parts)
 
-    def _check_provisional_match(self, position: str, call: OperationCall, at_position: Recorded | None) -> bool:
-        """Return whether this call's own record was provisionally matched to another call.
+    def _settle_provisional_match(self, position: str, call: OperationCall, at_position: Recorded | None) -> bool:
+        """Judge the match that gave this call's own record to another call, and return whether there was one.
 
         If the journal has a second record of the call at its position, that match did no harm, and is forgotten.
         Otherwise both positions are added to `wrongly_matched_positions`.
@@ -197,7 +199,8 @@ class Matcher:
         if recorded.is_interrupted:
             return Conflict(recorded, parts, self._may_displace(recorded, call))
         is_from_other_code = recorded.code != self._caller.workflow.code
-        return Conflict(recorded, parts, recorded.is_tentative and call.may_replace(recorded) and is_from_other_code)
+        may_replace = recorded.is_tentative and call.may_replace(recorded) and is_from_other_code
+        return Conflict(recorded, parts, may_replace)
 
     def _is_accepted(self, call: OperationCall, recorded: Recorded) -> bool:
         """Return whether a person has accepted a record for this call, and that answer still holds."""
@@ -229,17 +232,19 @@ class Matcher:
 
     def _was_made_before_retry(self, call: OperationCall) -> bool:
         """Return whether an earlier attempt has left a record of this call with exactly these arguments."""
-        pools, arguments_digest = (self._history.undone, self._history.reusable), next(call.spelled_digests())
+        pools = (self._history.undone, self._history.reusable)
+        arguments_digest = next(call.spelled_digests())  # The first is that of the arguments as they were passed.
         return any(any(pool.with_arguments(call.name, arguments_digest, call.kind)) for pool in pools)
 
     def _provisional_key(self, call: OperationCall) -> Hashable | None:
         """Return the key under which `provisional_matches` has this call's own record; None if it is not there."""
-        keys = (
-            ((call.kind, call.name, arguments_digest) for arguments_digest in call.spelled_digests())
-            if self.provisional_matches
-            else ()
-        )
-        return next(filter(self.provisional_matches.__contains__, keys), None)
+        if not self.provisional_matches:
+            return None
+        for arguments_digest in call.spelled_digests():
+            key = (call.kind, call.name, arguments_digest)
+            if key in self.provisional_matches:
+                return key
+        return None
 
     def match_provisionally(self, recorded: Recorded) -> Recorded:
         """Note that a record was given to a changed call, and return the record.
@@ -247,17 +252,17 @@ class Matcher:
         Only steps and child runs that may have had an effect are tracked, because repeating any other does no harm.
         """
         if recorded.is_call and recorded.may_have_effect:
-            self.provisional_matches[_call_key_of(recorded)] = self._all_provisional_matches[_call_key_of(recorded)] = (
-                recorded
-            )
+            key = _call_key_of(recorded)
+            self.provisional_matches[key] = recorded
+            self._all_provisional_matches[key] = recorded
         return recorded
 
     def take_provisional(self, call: OperationCall) -> Match | None:
         """Remove and return this call's own record, as an uncertain match, if another call has received it."""
         recorded = self.provisional_matches.pop(self._provisional_key(call), None)
-        return (
-            None if recorded is None else Match(recorded, MatchResult.CHANGED, "its record was given to another call")
-        )
+        if recorded is None:
+            return None
+        return Match(recorded, MatchResult.CHANGED, "its record was given to another call")
 
     def hosted_edit_of(self, missing: Recorded) -> Edit | None:
         """Return the smallest edit that explains why no call has claimed a record in a `ctx.host`; None if none does.
@@ -266,12 +271,13 @@ class Matcher:
         The edit is used for the advice in the mismatch, which names the arguments to ignore.
         """
         host = group_of(missing.position) if host_of(missing.position) and missing.kind in ("step", "child") else None
-        calls = (
-            call
-            for position, call in self.new_calls.items()
-            if group_of(position) == host and call.name == missing.name
-        )
-        edits = (edit for call in calls if (edit := edit_of(missing, call)).names - {*edit.ignored} and edit.decorator)
+        edits = []
+        for position, call in self.new_calls.items():
+            if group_of(position) == host and call.name == missing.name:
+                edit = edit_of(missing, call)
+                has_more_to_ignore = not edit.names.issubset(edit.ignored)
+                if has_more_to_ignore and edit.decorator:
+                    edits.append(edit)
         return min(edits, key=lambda edit: len(edit.names), default=None)
 
     def forget_new_calls(self) -> None:
@@ -297,11 +303,13 @@ class Matcher:
         moved = _best_match(_equal_records(self._history.undone, call), call)
         if moved is not None and moved.verdict >= MatchResult.ALIKE:
             return moved
-        failed = (record for record in self._history.undone.at(call.position) if record.name == call.name)
-        candidates = chain(failed, self._history.undone.interrupted(call.name, call.position))
-        return in_place or next(
-            (Match(record, MatchResult.ALIKE) for record in candidates if call.ignores_changes(record)), None
-        )
+        if in_place is not None:
+            return in_place
+        failed = [record for record in self._history.undone.at(call.position) if record.name == call.name]
+        for record in (*failed, *self._history.undone.interrupted(call.name, call.position)):
+            if call.ignores_changes(record):
+                return Match(record, MatchResult.ALIKE)
+        return None
 
     def find_reusable(self, call: DescribedStep) -> Match | None:
         """Return the reusable record whose outcome is, or may be, that of a step's call; None if the call must run.
@@ -312,9 +320,9 @@ class Matcher:
         match = _best_match(chain(reusable.at(call.position), _equal_records(reusable, call)), call)
         failed = self._failed_before(call)
         if match is not None and match.verdict is MatchResult.SAME:
-            return (
-                match._replace(verdict=MatchResult.ALIKE) if _may_be_lookalike(call, match.recorded, failed) else match
-            )
+            if _may_be_lookalike(call, match.recorded, failed):
+                return match._replace(verdict=MatchResult.ALIKE)
+            return match
         is_weak = match is None or match.verdict is MatchResult.CHANGED
         if is_weak and failed is not None:
             return None  # The call more likely repeats the failed step, which the retry is meant to execute.
@@ -388,8 +396,10 @@ class Matcher:
         record = reusable.take(position, call.kind, call.name, call.digest, call.can_reuse)
         if record is None:
             # The digest may have changed although the call is the same, so let the call examine similar records.
-            candidates = reusable.with_arguments(call.name, call.fingerprint.arguments, call.kind)
-            candidates = reusable.with_name(call.kind, call.name) if call.has_unstable_digest() else candidates
+            if call.has_unstable_digest():
+                candidates = reusable.with_name(call.kind, call.name)
+            else:
+                candidates = reusable.with_arguments(call.name, call.fingerprint.arguments, call.kind)
             record = next(filter(call.can_reuse, chain(candidates, runs_of_other_code(self._caller, call))), None)
             if record is not None:
                 reusable.remove(record)
@@ -401,30 +411,22 @@ class Matcher:
         Returns None if there is none, or if a person's answer may have been about other work; see
         `_has_repeated_calls_before`.
         """
-        history, branch_numbers = self._history, numbers_of(position)[1::2]
+        history = self._history
+        branch_numbers = _branch_numbers_of(position)
         requests = history.reusable.with_name(call.kind, call.name)
-        answer = next(
-            (
-                request
-                for request in requests
-                if numbers_of(request.position)[1::2] == branch_numbers and call.can_reuse(request)
-            ),
-            None,
-        )
-        if (
-            answer is None
-            or answer.position == position
-            or not (call.name == "message" or _has_repeated_calls_before(history, answer))
-        ):
+        in_branch = (request for request in requests if _branch_numbers_of(request.position) == branch_numbers)
+        answer = next(filter(call.can_reuse, in_branch), None)
+        if answer is None or answer.position == position:
+            return None
+        if call.name != "message" and not _has_repeated_calls_before(history, answer):
             return None
         history.reusable.remove(answer)
         return answer
 
     def note_divergence(self, position: str) -> None:
         """Add a `ctx.host` to `diverged_hosts` if one of its steps does not reuse the outcome at its position."""
-        if (host := host_of(position)) and any(
-            record.failure is None for record in self._history.reusable.at(position)
-        ):
+        host = host_of(position)
+        if host and any(record.failure is None for record in self._history.reusable.at(position)):
             self.diverged_hosts.add(host)
 
     def find_cut_off(self, position: str, call: OperationCall) -> Match | None:
@@ -444,9 +446,8 @@ class Matcher:
             InvalidValueError: another call has taken the record meanwhile.
         """
         accepted = self._history.reusable.take(position, call.kind, call.name, digest)
-        accepted = accepted or self._all_provisional_matches.get(
-            (call.kind, call.name, parse_fingerprint(digest).arguments)
-        )
+        if accepted is None:
+            accepted = self._all_provisional_matches.get((call.kind, call.name, parse_fingerprint(digest).arguments))
         if accepted is None or accepted.completed is None:
             subject = f"the outcome that was accepted for {call.kind} {call.name!r}"
             raise InvalidValueError(subject, (("$", "was given to another call meanwhile; retry the run"),))
@@ -457,6 +458,11 @@ class Matcher:
 def _idempotency_key_of(recorded: Recorded, root: str) -> str:
     """Return the idempotency key that a recorded step had."""
     return recorded.key or f"{root}:{recorded.position}"
+
+
+def _branch_numbers_of(position: str) -> tuple[int, ...]:
+    """Return the branch numbers in a position, which are every second number: (2,) for ``3.2.1``."""
+    return numbers_of(position)[1::2]
 
 
 def _call_key_of(recorded: Recorded) -> tuple[str, str | None, str]:
@@ -516,7 +522,8 @@ def _has_repeated_calls_before(history: History, answer: Recorded) -> bool:
     """
     since, until = numbers_of(history.reusable.last_taken_position), numbers_of(answer.position)
     # Look back as far as the last reused record, or to the start if that did not come before the answer.
-    since = since if since < until and not are_concurrent(history.reusable.last_taken_position, answer.position) else ()
+    if since >= until or are_concurrent(history.reusable.last_taken_position, answer.position):
+        since = ()
     unclaimed_positions = (
         record.position for record in (*history.reusable, *history.undone) if record.kind in ("step", "child")
     )

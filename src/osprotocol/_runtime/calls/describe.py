@@ -179,7 +179,9 @@ class Caller:
     @unobserved
     def identify(self, definition: StepDefinition, arguments: Arguments) -> Identity:
         """Return the `Identity` of a step's call, from its function and its arguments as they are at this moment."""
-        scope, code = self.scope, None if self.workflow.version else self.workflow.code
+        scope = self.scope
+        # A declared version may stay the same although the code has changed, so it proves nothing.
+        code = None if self.workflow.version else self.workflow.code
         # A run with a single step needs the scope only once, so it is cached only after there are records.
         if self.commits.seen or self.history.recorded or self.history.reusable:
             self._scope = scope
@@ -195,6 +197,7 @@ class Caller:
             return changed
         initial = self.initial_variables
         for variable in filter(_is_user_variable, contextvars.copy_context()):
+            # For a variable that was not set, the default is `initial` itself, which no variable has as its value.
             if (value := variable.get()) is not initial.get(variable, initial):
                 changed.append((variable.name, value))
         return changed
@@ -275,7 +278,9 @@ class OperationCall:
         if step is None or not step.options.ignore_changes or recorded.kind != self.kind:
             return False
         names = self.changed(recorded)
-        return bool(names) and all(step.parameters.covers(step.options.ignore_changes, name) for name in names or ())
+        if not names:
+            return False
+        return all(step.parameters.covers(step.options.ignore_changes, name) for name in names)
 
     def differs_by_defaults(self, recorded: Recorded) -> bool:
         """Return whether a record differs only in arguments that the caller may have left at their defaults."""
@@ -337,7 +342,7 @@ class OperationCall:
 
 
 class DescribedStep(OperationCall):
-    """The call of a step.
+    """The call of a step. Its methods without a docstring override those of `OperationCall`.
 
     At first, `digest` covers only the data in the arguments, which is enough for a replay. `complete` adds the more
     expensive digests when the call turns out not to be replayed.
@@ -435,7 +440,8 @@ class DescribedStep(OperationCall):
         # Releases up to 0.3.0 recorded only the name of an interrupted step, so there is nothing to compare.
         parts = None if recorded.digest is None else self.arguments.differing(recorded.fingerprint)
         if parts is not None:
-            return None if self.changed(recorded) == set() else with_parameter_names(self.definition.function, parts)
+            is_only_respelled = self.changed(recorded) == set()
+            return None if is_only_respelled else with_parameter_names(self.definition.function, parts)
         caller = self.caller
         if recorded.completed is None and self._is_other_function(recorded):
             return {"function": self.name}
@@ -489,9 +495,9 @@ class DescribedStep(OperationCall):
 
     def is_accepted(self, recorded: Recorded) -> bool:
         """Return whether a person has accepted a record for this call, under the digest of any release."""
-        digests = (
-            (self.digest, self.arguments.legacy_form.digest, *self.arguments.old_digests) if recorded.accepted else ()
-        )
+        if not recorded.accepted:
+            return False
+        digests = (self.digest, self.arguments.legacy_form.digest, *self.arguments.old_digests)
         return any((self.name, digest) in recorded.accepted for digest in digests)
 
     def show(self) -> dict[str, Any]:

@@ -74,16 +74,20 @@ def edit_of(recorded: Recorded, call: OperationCall) -> Edit:
     record that proves which arguments have changed.
     """
     old, new = ((name or "").removeprefix(START_STEP) for name in (recorded.name, call.name))
-    differing, step = call.differing(recorded), call.step
-    changed = set() if differing is None else call.changed(recorded) or None
+    differing = call.differing(recorded)
+    step = call.step
+    changed: set[str] | None = set()
+    if differing is not None:
+        # None means that the arguments differ, but that the record does not prove which ones.
+        changed = call.changed(recorded) or None
     is_builtin_step = step is not None and str(getattr(step.function, "__module__", "")).startswith("osprotocol.")
     # An undo has yet to run, so it would run with the changed arguments that `ignore_changes` lets pass.
     is_changed_undo = call.kind == SAGA and bool(changed)
     if step is None or changed is None or is_builtin_step or is_changed_undo:
-        return Edit(old, new, frozenset(changed or map(parameter_of, differing or ())))
-    return Edit(
-        old, new, frozenset(changed), "step" if step.is_task_kept is None else "task", step.options.ignore_changes
-    )
+        names = changed or {parameter_of(path) for path in differing or ()}
+        return Edit(old, new, frozenset(names))
+    decorator = "step" if step.is_task_kept is None else "task"  # Only a task has that option.
+    return Edit(old, new, frozenset(changed), decorator, step.options.ignore_changes)
 
 
 def parameter_of(path: str) -> str:
@@ -98,10 +102,14 @@ def decorator_advice(edits: Iterable[Edit]) -> Iterator[str]:
     """
     names_by_step: dict[Edit, set[str]] = {}
     for edit in edits:
-        names_by_step.setdefault(edit._replace(names=frozenset()), set(edit.ignored)).update(edit.names)
+        step = edit._replace(names=frozenset())  # The edits of one step differ only in their `names`.
+        names_by_step.setdefault(step, set(edit.ignored)).update(edit.names)
     for edit, names in names_by_step.items():
-        options = [f'name="{edit.old}"'] * (edit.old != edit.new)
-        options += [f"ignore_changes={tuple(sorted(names))!r}".replace("'", '"')] * bool(names)
+        options = []
+        if edit.old != edit.new:
+            options.append(f'name="{edit.old}"')
+        if names:
+            options.append(f"ignore_changes={tuple(sorted(names))!r}".replace("'", '"'))
         line = f"@{edit.decorator}({', '.join(options)})"
         if names.issubset(edit.ignored):
             yield f"If {edit.new} is {edit.old} under a new name, give it {line}; otherwise use ctx.patched(...)"

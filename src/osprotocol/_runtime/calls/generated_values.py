@@ -35,6 +35,7 @@ class GeneratedValues:
         are_counted: False if a release up to 0.2.0 has executed the run. Its values derive from their positions.
         unconfirmed_checksums: the checksums of the earlier attempts' calls that have lost their positions, except those
             confirmed since.
+        _confirmed_checksums: those that are confirmed. The empty one, of code that has seen no value, always is.
         _default_checksum: the checksum to assume for a record without one. Empty means that its code saw no generated
             value, but releases up to 0.2.0 recorded no checksums, so theirs may be unknown.
         _counts: how many values each (branch, kind) has generated.
@@ -45,9 +46,8 @@ class GeneratedValues:
 
     def __init__(self, history: History, state: RunState) -> None:
         self.are_counted = counts_generated_values(history, state)
-        self._default_checksum = (
-            UNCERTAIN_GENERATED_VALUES if not self.are_counted and may_have_generated_values(history) else ""
-        )
+        has_unrecorded_checksums = not self.are_counted and may_have_generated_values(history)
+        self._default_checksum = UNCERTAIN_GENERATED_VALUES if has_unrecorded_checksums else ""
         calls = (record for record in (*history.reusable, *history.undone) if record.kind in ("step", "child"))
         self.unconfirmed_checksums = set(map(self._checksum_of, calls)) - {""}
         self._confirmed_checksums = {""}
@@ -69,7 +69,8 @@ class GeneratedValues:
         if group and group not in self._key_by_group:
             self._key_by_group[group] = self.next_key(group, "group")
         self._counts[branch, kind] += 1
-        return f"{self._key_by_group.get(group, '')}/{branch_number}/{kind}{self._counts[branch, kind]}"
+        group_key = self._key_by_group.get(group, "")
+        return f"{group_key}/{branch_number}/{kind}{self._counts[branch, kind]}"
 
     def note_seen(self, position: str, key: str, *, is_late_uuid: bool) -> None:
         """Add a generated value to the current task's checksum, because the code may pass it to any later call.
@@ -109,9 +110,12 @@ class GeneratedValues:
         """Confirm the current task's checksum if a record that the task repeats at a position has the same one."""
         # Up to release 0.2.0, values derived from positions, so the same position implies the same values.
         is_in_place = not self.are_counted and not recorded.details.generated_values and recorded.position == position
-        if self.unconfirmed_checksums and (is_in_place or self._checksum_of(recorded) == _current_checksum()):
-            self._confirmed_checksums.add(_current_checksum())
-            self.unconfirmed_checksums.discard(_current_checksum())
+        if not self.unconfirmed_checksums:
+            return
+        current = _current_checksum()
+        if is_in_place or self._checksum_of(recorded) == current:
+            self._confirmed_checksums.add(current)
+            self.unconfirmed_checksums.discard(current)
 
     def may_have_shifted(self, recorded: Recorded) -> bool:
         """Return whether shifted values may explain why a call of the current task differs from a record.

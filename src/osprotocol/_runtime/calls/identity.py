@@ -16,6 +16,9 @@ outside the run, so that anyone may have changed it.
 
 A wrong `MatchResult.SAME` skips an effect, and a wrong `MatchResult.OTHER` repeats one. Whatever is not proven
 therefore gets one of the two results in between, for which the retry asks a person.
+
+Begin with `Identity.compare`. Before it applies these rules, it removes the differences that have a harmless cause: a
+renamed function, a package that is installed differently (`Identity.variants`), or an upgrade.
 """
 
 from __future__ import annotations
@@ -100,31 +103,35 @@ class Identity:
         is_portable: bool = True,
     ) -> None:
         content, origin = arguments.content, definition.origin
-        self.arguments, self._code, self.scope = arguments, code, scope
-        self._definition, self._variables, self._parts_read = definition, variables, scope.parts_read
+        self.arguments = arguments
+        self.scope = scope
+        self._code = code
+        self._definition = definition
+        self._variables = variables
+        self._parts_read = scope.parts_read
         self.captured_state = captured_state = CapturedState(scope, moved, is_portable=is_portable)
         # A plain function has an `origin`, which identifies it completely, so only the arguments need inspecting.
         captured_state.add(None if origin else definition.function, content)
         captured_state.add_variables(*variables)
         self.has_legacy_digest = bool(captured_state.groups_with_legacy_digest) or arguments.has_legacy_digest
-        may_differ_from_release = self.has_legacy_digest or (content is not None and content.has_array)
+        may_differ_from_0_2_0 = self.has_legacy_digest or (content is not None and content.has_array)
         flags = IdentityFlags(
             is_opaque=captured_state.is_opaque,
             is_unknown=captured_state.is_unknown,
             is_cut=captured_state.is_cut,
             has_iterators=bool(captured_state.iterators),
-            is_portable=may_differ_from_release and is_portable and not captured_state.has_bytecode,
+            is_portable=may_differ_from_0_2_0 and is_portable and not captured_state.has_bytecode,
         )
         self._name_digest, package_digest = origin or ("", "")
         self._digests = IdentityDigests(
-            self._name_digest + _digest(captured_state.kinds, content.type_lines if content else ()),
-            package_digest + _digest(captured_state.state),
-            _digest(captured_state.text, content.key_lines if content else ()),
-            _digest(captured_state.names),
-            _digest(captured_state.held),
-            _digest(captured_state.attributes),
-            flags,
-            _digest(captured_state.private),
+            kinds=self._name_digest + _digest(captured_state.kinds, content.type_lines if content else ()),
+            state=package_digest + _digest(captured_state.state),
+            text=_digest(captured_state.text, content.key_lines if content else ()),
+            names=_digest(captured_state.names),
+            held=_digest(captured_state.held),
+            attributes=_digest(captured_state.attributes),
+            flags=flags,
+            private=_digest(captured_state.private),
         )
         self.fingerprint = Fingerprint(arguments.digest, arguments.parts(), self._digests)
         self.digest = format_fingerprint(self.fingerprint)
@@ -173,22 +180,30 @@ class Identity:
         user's own, so the digests change if a package ``shop`` is a source checkout in one deploy and is installed in
         the next. There is a variant for each combination of such packages, up to `_MAX_LAYOUTS`.
         """
-        variants, layouts = [], [frozenset[str]()]
+        variants = []
+        layouts = [frozenset[str]()]  # Each is a set of moved packages. The empty one is that of this identity.
         # The list grows during the loop, because reading one package differently may reveal objects of others.
         for moved in layouts:
-            variant = self._variant(moved, is_portable=True) if moved else self
-            variants += [variant] if moved else []
-            variants += [self._variant(moved, is_portable=False)] if variant.has_legacy_digest else []
-            next_layouts = [moved | {package} for package in sorted(variant.captured_state.packages)]
-            layouts += [layout for layout in next_layouts if layout not in layouts][: _MAX_LAYOUTS - len(layouts)]
+            variant = self
+            if moved:
+                variant = self._variant(moved, is_portable=True)
+                variants.append(variant)
+            if variant.has_legacy_digest:
+                variants.append(self._variant(moved, is_portable=False))
+            for package in sorted(variant.captured_state.packages):
+                layout = moved | {package}
+                if layout not in layouts and len(layouts) < _MAX_LAYOUTS:
+                    layouts.append(layout)
         return variants
 
     def _variant(self, moved: frozenset[str], *, is_portable: bool) -> Identity:
         """Return the identity of the same call, computed with other settings."""
-        scope, arguments = self.scope, self.arguments if is_portable else self.arguments.legacy_form
+        scope = self.scope
+        arguments = self.arguments if is_portable else self.arguments.legacy_form
         # `parts_read` decides how much a call may read. The variant must get the limit that this call had, and must not
         # lower the limit of later calls.
-        parts_read, scope.parts_read = scope.parts_read, self._parts_read
+        parts_read = scope.parts_read
+        scope.parts_read = self._parts_read
         variant = Identity(
             scope, self._code, self._definition, arguments, self._variables, moved, is_portable=is_portable
         )
@@ -215,11 +230,10 @@ class Identity:
         current = closest._digests
         # Compare as if the groups that an upgrade may have changed were equal. If they were not, the result is at best
         # uncertain.
-        excused = stored._replace(
-            **{name: getattr(current, name) for name in self._version_dependent_groups(closest, stored, record)}
-        )
-        has_visible_variant = any(variant.is_fully_comparable for variant in (self, *self.variants))
-        is_fully_covered = has_visible_variant and not closest.captured_state.is_private_cut and stored == current
+        excused_groups = self._version_dependent_groups(closest, stored, record)
+        excused = stored._replace(**{group: getattr(current, group) for group in excused_groups})
+        has_comparable_variant = any(variant.is_fully_comparable for variant in (self, *self.variants))
+        is_fully_covered = has_comparable_variant and not closest.captured_state.is_private_cut and stored == current
         result = closest._compare_digests(record, excused, in_place, is_fully_covered)
         return result if excused == stored else min(result, MatchResult.CHANGED)
 
@@ -227,7 +241,11 @@ class Identity:
         """Return this identity or one of its variants, whichever has the most digests in common with a record."""
         variants = [self, *self.variants]
         with_same_arguments = [variant for variant in variants if variant.arguments.digest == arguments_digest]
-        return max(with_same_arguments or variants, key=lambda variant: sum(map(eq, variant._digests, stored)))
+
+        def count_equal_groups(variant: Identity) -> int:
+            return sum(map(eq, variant._digests, stored))
+
+        return max(with_same_arguments or variants, key=count_equal_groups)
 
     def _with_current_function_name(self, stored: IdentityDigests) -> IdentityDigests:
         """Return a record's digests as they would be under the function's present name.
@@ -236,22 +254,25 @@ class Identity:
         ``charge`` at the start of ``kinds``. The digests of any other record are returned unchanged.
         """
         definition = self._definition
-        former_name = f"{origin_of(definition.function)[0].rpartition('.')[0]}.{definition.options.name}"
-        old, new = f"{crc32(former_name.encode()):08x}", self._name_digest
-        return stored._replace(kinds=new + stored.kinds[len(old) :]) if new and stored.kinds.startswith(old) else stored
+        qualified_name, _ = origin_of(definition.function)
+        owner, _, _ = qualified_name.rpartition(".")
+        former_name = f"{owner}.{definition.options.name}"
+        former_digest = f"{crc32(former_name.encode()):08x}"  # computed like the first of `StepDefinition.origin`
+        if not self._name_digest or not stored.kinds.startswith(former_digest):
+            return stored
+        return stored._replace(kinds=self._name_digest + stored.kinds.removeprefix(former_digest))
 
     def _version_dependent_groups(self, closest: Identity, stored: IdentityDigests, record: Recorded) -> set[str]:
         """Return the names of the groups whose digests may differ only because Python or a library was upgraded."""
-        current, groups = closest._digests, set(closest.captured_state.library_dependent_groups)
-        if not (stored.flags.is_portable and current.flags.is_portable):
+        groups = set(closest.captured_state.library_dependent_groups)
+        if not (stored.flags.is_portable and closest._digests.flags.is_portable):
             groups |= self.captured_state.groups_with_legacy_digest | closest.captured_state.groups_with_legacy_digest
             # If this Python gives the recorded text to a lambda of the file, no upgrade has changed that text.
-            groups -= {"text"} if stored.text in self._legacy_lambda_digests else set()
-        name_digest = self._name_digest
+            if stored.text in self._legacy_lambda_digests:
+                groups.discard("text")
         # An upgrade of a library may have moved or renamed the step's function.
-        has_moved = not stored.kinds.startswith(name_digest) and self.scope.is_library(
-            self._definition.function.__module__
-        )
+        has_other_name = not stored.kinds.startswith(self._name_digest)
+        has_moved = has_other_name and self.scope.is_library(self._definition.function.__module__)
         if has_moved or self.arguments.has_legacy_digest:
             groups.add("kinds")
         # After a change of code, other `kinds` count as uncertain anyway, so they need no excuse.
@@ -324,9 +345,8 @@ class Identity:
         if stored.names != current.names:
             return MatchResult.CHANGED
         if stored.kinds != current.kinds:  # a deploy may also have renamed something
-            return (
-                MatchResult.OTHER if self._has_code_of(record) and not self._has_shared_objects else MatchResult.CHANGED
-            )
+            is_proof = self._has_code_of(record) and not self._has_shared_objects
+            return MatchResult.OTHER if is_proof else MatchResult.CHANGED
         if stored.held != current.held:
             return MatchResult.CHANGED if self._has_shared_objects else MatchResult.OTHER
         if stored.attributes != current.attributes:
@@ -344,10 +364,9 @@ class Identity:
         has_undigested_data = arguments.has_iterator or arguments.has_data_without_json
         if in_place:
             return MatchResult.ALIKE if has_undigested_data else MatchResult.SAME
-        is_certain = recorded.arguments in arguments.old_digests and not (
-            self._has_captured_state or has_undigested_data
-        )
-        return MatchResult.SAME if is_certain else MatchResult.ALIKE
+        if recorded.arguments not in arguments.old_digests or self._has_captured_state or has_undigested_data:
+            return MatchResult.ALIKE
+        return MatchResult.SAME
 
 
 def had_iterators(recorded: Recorded) -> bool:

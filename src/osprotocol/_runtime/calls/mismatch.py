@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 
 from osprotocol._lifecycle.positions import is_position
 from osprotocol._lifecycle.saga_records import UNDO_REGISTERED
+from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.calls.argument_display import with_serialized
 from osprotocol._runtime.calls.describe import Caller, OperationCall
 from osprotocol._runtime.calls.edits import PATCH_ADVICE, Edit, decorator_advice, edit_of, parameter_of
@@ -140,10 +141,11 @@ class Difference(NamedTuple):
 def advice_for(differences: Sequence[Difference]) -> list[str]:
     """Return sentences that say what to change in the code, so that the runs with these differences continue."""
     remedies = dict.fromkeys(difference.remedy for difference in differences if difference.remedy)
+    # Patches and options help only where the code was edited at an operation, and no special remedy is known.
     edited = [
         difference
         for difference in differences
-        if not (difference.is_same_code or difference.remedy) and is_position(difference.key)
+        if not difference.is_same_code and not difference.remedy and is_position(difference.key)
     ]
     edits = [difference.edit for difference in edited if difference.edit is not None and difference.edit.decorator]
     needs_patch = not all(difference.edit and difference.edit.is_rename for difference in edited)
@@ -158,7 +160,8 @@ def difference_of(
     A large result is stored apart from its record, which has a placeholder. `load_large` takes the record's text, and
     returns it with the real value.
     """
-    position, (recorded, parts, may_replace) = conflict.recorded.position, conflict
+    recorded, parts, may_replace = conflict
+    position = recorded.position
     arguments = with_serialized(call.show() if parts is None else parts, call.serialized())
     in_journal, in_code = recorded.description, call.description
     text = f"At position {position}, the journal has {in_journal}, but the code has {in_code}"
@@ -171,18 +174,28 @@ def difference_of(
     # The payload is stored, and a secret that is passed to a step must never be.
     values = {"arguments": redact(arguments, fully=True)}
     if recorded.completed is not None and recorded.completed.type == "step.completed":
-        values["result"] = mask_declared_secrets(
-            preview(recorded.completed.value)[0], secrets_schema_of(recorded.completed.value)
-        )
+        values["result"] = _shown_result(recorded.completed)
     accept, edit = None, None
     if _can_substitute(recorded, call, load_large) and not is_still_called(recorded, call, caller):
         accept = AcceptAs(call.name, call.digest)
         edit = None if call.kind == "request" else edit_of(recorded, call)
-    is_same_code = caller.has_written(recorded)
-    difference = Difference(
-        position, in_journal, in_code, text, _displayable(values), accept, may_replace, is_same_code, edit
+    return Difference(
+        key=position,
+        recorded=in_journal,
+        asked=in_code,
+        text=text,
+        values=_displayable(values),
+        accept=accept,
+        may_replace=may_replace,
+        is_same_code=caller.has_written(recorded),
+        edit=edit,
+        is_undo=recorded.last.type == UNDO_REGISTERED,
     )
-    return difference._replace(is_undo=recorded.last.type == UNDO_REGISTERED)
+
+
+def _shown_result(completed: Event) -> Any:
+    """Return a preview of the result in a ``step.completed`` event, with its declared secrets masked."""
+    return mask_declared_secrets(preview(completed.value)[0], secrets_schema_of(completed.value))
 
 
 def _paths_to_name(parts: dict[str, Any], changed: set[str] | None) -> list[str]:
@@ -227,9 +240,9 @@ def _can_substitute(recorded: Recorded, call: OperationCall, load_large: Callabl
     if recorded.is_interrupted:
         return _can_take_key(recorded, call)
     if recorded.completed is None:
-        return recorded.kind == "child"
+        return recorded.kind == "child"  # The call can wait for the run that was started.
     if recorded.completed.type == "step.failed":
-        return True
+        return True  # A failure fits any result type.
     outcome = recorded.completed.value or "null"
     outcome = load_large(outcome) if needs_loading(outcome) else outcome
     try:
@@ -315,11 +328,7 @@ def uncertain_call_request(match: Match, position: str, name: str) -> AttentionR
     payload: dict[str, Any] = {"reason": "uncertain", "step": name, "key": position, "earlier": recorded.position}
     if outcome is not None:
         payload["accept"] = {"name": recorded.name, "digest": recorded.digest}
-        result = (
-            mask_declared_secrets(preview(outcome.value)[0], secrets_schema_of(outcome.value))
-            if outcome.type == "step.completed"
-            else None
-        )
+        result = _shown_result(outcome) if outcome.type == "step.completed" else None
         if result is not None and len(encode(result)) <= MAX_SHOWN_CHARACTERS:
             payload["result"] = result
     return AttentionRequest(prompt, payload)

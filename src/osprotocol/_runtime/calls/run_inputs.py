@@ -38,12 +38,12 @@ def child_digest(workflow: Workflow[..., Any], data: bytes, start_key: str | Non
     idempotency key of a `ctx.start`, and None for a `ctx.run`.
     """
     if workflow.parameters.has_sets:
-        content = (
-            ContentReader()
-        )  # The JSON of a set may have another order in each process, so digest the loaded values.
+        # The JSON of a set may have another order in each process, so digest the loaded values.
+        content = ContentReader()
         arguments = arguments_digest((content.read(workflow.parameters.load(data)),), {})
         kinds = arguments_digest((sorted(map(repr, content.types)),), {})
     else:
+        # The type metadata follows the JSON.
         metadata = digest_form(data)[len(without_metadata(data)) :]
         arguments = old_child_digest(data)
         kinds = digest(metadata)[:ARGUMENTS_LENGTH] if metadata else ""
@@ -51,7 +51,7 @@ def child_digest(workflow: Workflow[..., Any], data: bytes, start_key: str | Non
 
 
 def old_child_digest(data: bytes) -> str:
-    """Return the digest of the input's JSON without type metadata, which is all that release 62416b8 recorded."""
+    """Return the digest of the input's JSON without type metadata, which is all that late 0.1 recorded."""
     return arguments_digest((without_metadata(data).decode(),), {})
 
 
@@ -64,24 +64,17 @@ def is_same_input(recorded: Recorded, stored: StoredInput | None, workflow: Work
         workflow: the workflow that the code starts.
         data: the input that the code passes.
     """
-    # Releases up to 0.3.0 did not sort the sets in an input, so try that form first.
-    if isinstance(data, ReorderedJson):
-        unsorted = data.unsorted_json
-        digests = (
-            child_digest(workflow, unsorted),
-            old_child_digest(unsorted),
-            first_release.child_digest(without_metadata(unsorted)),
-        )
-        recorded_digest = format_fingerprint(recorded.fingerprint._replace(start_key=None))
-        if recorded_digest in digests or is_same_input(recorded, stored, workflow, unsorted):
-            return True
+    if isinstance(data, ReorderedJson) and _matches_unsorted(recorded, stored, workflow, data.unsorted_json):
+        return True
     with suppress(InvalidValueError):
         portable_content = _portable_content(workflow.parameters.load(data))
-        if stored and portable_content and portable_content == _portable_content(workflow.parameters.load(*stored)):
+        if stored is None:
+            return False
+        if portable_content and portable_content == _portable_content(workflow.parameters.load(*stored)):
             return True
         # Release 0.1 stored no type metadata, so only the JSON of its inputs can be compared.
         exactly = not recorded.has_old_digest
-        return bool(stored and workflow.parameters.is_same(*stored, data, as_written=True, exactly=exactly))
+        return workflow.parameters.is_same(*stored, data, as_written=True, exactly=exactly)
     return False
 
 
@@ -93,3 +86,16 @@ def _portable_content(arguments: Any) -> tuple[bytes, list[str]] | None:
     content = ContentReader(is_portable=True)
     text = canonical_json(content.read(arguments))
     return (text, sorted(map(repr, content.types))) if content.has_legacy_digest else None
+
+
+def _matches_unsorted(
+    recorded: Recorded, stored: StoredInput | None, workflow: Workflow[..., Any], unsorted: bytes
+) -> bool:
+    """Return whether a record has the input as releases up to 0.3.0 wrote it, which did not sort its sets."""
+    digests = (
+        child_digest(workflow, unsorted),
+        old_child_digest(unsorted),
+        first_release.child_digest(without_metadata(unsorted)),
+    )
+    recorded_digest = format_fingerprint(recorded.fingerprint._replace(start_key=None))
+    return recorded_digest in digests or is_same_input(recorded, stored, workflow, unsorted)

@@ -68,10 +68,10 @@ class ModuleScope:
         """
         if type(function) is not FunctionType or prefix.count(".") > _MAX_CLOSURE_DEPTH:
             return
-        if is_user_code(function.__code__.co_filename) and all(
-            namespace is not function.__globals__ for namespace in self._globals
-        ):
-            self._globals.append(function.__globals__)
+        if is_user_code(function.__code__.co_filename):
+            is_new_module = all(namespace is not function.__globals__ for namespace in self._globals)
+            if is_new_module:
+                self._globals.append(function.__globals__)
         cells = {id(cell): (prefix + name, cell) for name, cell in cells_of(function) if id(cell) not in self._cells}
         self._cells |= cells
         for name, cell in cells.values():
@@ -93,7 +93,8 @@ class ModuleScope:
         `is_library`, the attributes of an object do not count if that function is true for the module of its class.
         """
         for name, module in self._names_by_address.get(object_id(value), ()):
-            if not (module and is_library and is_library(module)):
+            is_library_attribute = module and is_library and is_library(module)
+            if not is_library_attribute:
                 return name
         return None
 
@@ -104,9 +105,9 @@ class ModuleScope:
         The module is that of the holder's class if the object is an attribute of a live object, and otherwise empty.
         """
         variables = [(name, cell.cell_contents) for name, cell in self._cells.values() if is_set(cell)]
-        variables += [
-            variable for namespace in self._globals for variable in tuple(namespace.items()) if variable[0][:2] != "__"
-        ]
+        for namespace in self._globals:
+            # Copy the items first, because a thread may be changing the module. The test skips names like `__doc__`.
+            variables += [variable for variable in tuple(namespace.items()) if variable[0][:2] != "__"]
         # The list keeps the values alive, so that no other object can get one of their addresses.
         self._named = [(name, "", value) for name, value in variables]
         for name, holder in variables:
@@ -176,7 +177,7 @@ class ModuleScope:
             skips: returns True for further parts to ignore.
         """
         pending, seen = [instance], {id(instance)}
-        for holder in pending:
+        for holder in pending:  # The list grows during the loop.
             if answer_by_id.get(id(holder)) or issubclass(type(holder), Logger) or (skips and skips(holder)):
                 continue
             cls, kind = type(holder), kind_of(holder)

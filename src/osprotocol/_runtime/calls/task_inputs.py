@@ -43,7 +43,9 @@ def changed_inputs(task: Workflow[..., Any], data: bytes, recorded: Recorded, st
         recorded: the record of the earlier call.
         stored: the input of the run that the earlier call started; None if that run was deleted.
     """
-    current_digests, stored_arguments, current_arguments = _input_digests(data), decode(stored or "null"), decode(data)
+    current_digests = _input_digests(data)
+    stored_arguments = decode(stored or "null")
+    current_arguments = decode(data)
     recorded_digests = _recorded_digests(recorded, stored_arguments)
     if recorded_digests is None:
         return None
@@ -61,10 +63,13 @@ def changed_inputs(task: Workflow[..., Any], data: bytes, recorded: Recorded, st
     }
     # An argument is unchanged after all if its stored value, or its absence, loads as the current value.
     for name in changed & current_arguments.keys():
-        can_rebuild = name not in recorded_digests or (isinstance(stored_arguments, dict) and name in stored_arguments)
-        if can_rebuild and _is_unchanged_with(
-            task, data, name, {name: stored_arguments[name]} if name in recorded_digests else {}
-        ):
+        if name not in recorded_digests:
+            earlier_field = {}
+        elif isinstance(stored_arguments, dict) and name in stored_arguments:
+            earlier_field = {name: stored_arguments[name]}
+        else:
+            continue  # Only the digest of the earlier value is left.
+        if _is_unchanged_with(task, data, name, earlier_field):
             changed.remove(name)
     return changed | with_other_class
 
@@ -80,6 +85,7 @@ def _union_layouts(data: str | bytes) -> dict[str, Layout]:
     """Return which classes each argument contains, for the arguments with a union that JSON alone leaves ambiguous."""
     provenance = provenance_of(data)
     layouts = provenance.layout.get(KEYS_LABEL, {})
+    # A layout is a nested structure, so its text is searched for the classes that share their JSON with another.
     return {
         name: layout
         for name, layout in layouts.items()
@@ -104,7 +110,8 @@ def _is_unchanged_with(workflow: Workflow[..., Any], data: bytes, name: str, rep
     """
     fields = {other: value for other, value in decode(data).items() if other != name} | replacement
     with suppress(InvalidValueError):
-        reloaded = workflow.parameters.dump(*workflow.parameters.load(encode(fields)), lambda what, losses: None)
+        args, kwargs = workflow.parameters.load(encode(fields))
+        reloaded = workflow.parameters.dump(args, kwargs, lambda what, losses: None)  # without warnings about losses
         return _input_digests(reloaded).get(name) == _input_digests(data).get(name)
     return False
 

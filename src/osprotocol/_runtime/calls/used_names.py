@@ -32,9 +32,8 @@ def names_used(function: Callable[..., Any], scope: ModuleScope, skipped: str) -
 def uses_patches(workflow: Workflow[..., Any]) -> bool:
     """Return whether a workflow's code seems to call `ctx.patched`. Any use of the name ``patched`` counts."""
     if workflow not in _uses_patches_by_workflow:
-        _uses_patches_by_workflow[workflow] = "patched" in names_used(
-            workflow.function, ModuleScope(workflow.function), ""
-        )
+        names = names_used(workflow.function, ModuleScope(workflow.function), skipped="")
+        _uses_patches_by_workflow[workflow] = "patched" in names
     return _uses_patches_by_workflow[workflow]
 
 

@@ -1,9 +1,9 @@
 """Computes the digests of arguments as earlier releases did, so that their records still match their calls.
 
 Journals contain these digests, so the results must never change. Two releases digested only the JSON of the arguments:
-the first release (376b92e) and late 0.1 (62416b8). Both represented a value without a JSON form by the name of its
-class alone, and the first release did so for binary data too. `Pandas2Content` covers a later case, the data frames of
-release 0.2.0.
+early 0.1 (376b92e), which the parameter `first` selects, and late 0.1 (62416b8). Both represented a value without a
+JSON form by the name of its class alone, and early 0.1 did so for binary data too. `Pandas2Content` covers a later
+case, the data frames of release 0.2.0.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ _RECORDED_MODULES = {
 
 
 def arguments_digest(args: tuple[Any, ...], kwargs: dict[str, Any], *, first: bool = False) -> str:
-    """Return the digest of a call's arguments as late 0.1 computed it or, with `first`, as the first release did."""
+    """Return the digest of a call's arguments as late 0.1 computed it or, with `first`, as early 0.1 did."""
     if not kwargs and len(args) == 1:
         encoded = _canonical_json(args[0], first)
     elif not kwargs and SCALARS.issuperset(map(type, args)):
@@ -68,7 +68,7 @@ def to_old_json_data(value: Any, first: bool = False, hidden: list[Any] | None =
 
     Args:
         value: an argument, or a part of one.
-        first: follow the first release instead of late 0.1.
+        first: follow early 0.1 instead of late 0.1.
         hidden: a list that collects the parts which the release represented by their class alone.
         depth: how deeply `value` is nested in the argument.
     """
@@ -79,7 +79,7 @@ def to_old_json_data(value: Any, first: bool = False, hidden: list[Any] | None =
         return "…"
     convert = partial(to_old_json_data, first=first, hidden=hidden, depth=depth + 1)
     if isinstance(value, set | frozenset):
-        return sorted(map(convert, value), key=lambda item: json.dumps(item, sort_keys=True))
+        return sorted(map(convert, value), key=lambda member: json.dumps(member, sort_keys=True))
     if isinstance(value, dict):
         return {str(key): convert(child) for key, child in value.items()}
     if isinstance(value, list | tuple):
@@ -116,7 +116,8 @@ def _field_names(cls: type, first: bool) -> list[str]:
     is_ours = first and cls.__module__.startswith("osprotocol.")
     added_in_late_0_1 = _ADDED_FIELDS.get(cls.__name__, "").split() if is_ours else ()
     added_later = NEWER_FIELDS.get((cls.__module__, cls.__name__), ())
-    added_later += ("by",) if added_later and cls.__name__ == "RunOptions" else ()  # The field "by" was added in 0.2.0.
+    if added_later and cls.__name__ == "RunOptions":
+        added_later += ("by",)  # This field was added in 0.2.0.
     return [name for name in names if name not in (*added_in_late_0_1, *added_later)]
 
 

@@ -44,9 +44,8 @@ def may_have_generated_values(history: History) -> bool:
     # A position shows no gap if it is the failure, encloses it, directly follows a taken position, or is the first of
     # its branch. Hosted positions have no order, so they prove nothing.
     unexplained = taken - {failure, *groups_around(failure), *map(next_position, taken)}
-    return any(map(host_of, positions)) or any(
-        not unexplained_position.endswith(".1") for unexplained_position in unexplained
-    )
+    has_gap = any(not position.endswith(".1") for position in unexplained)
+    return has_gap or any(map(host_of, positions))
 
 
 def was_answer_skipped(history: History, request: Recorded) -> bool:
@@ -84,10 +83,9 @@ def without_cancelled_children(events: list[Event]) -> list[Event]:
     cancel_number = next((event.number for event in events if event.type == "run.cancelling"), None)
     if cancel_number is None:
         return events
-    return [
-        event
-        for event in events
-        if event.number < cancel_number
-        or event.type != "child.completed"
-        or decode(event.value)["status"] != "cancelled"
-    ]
+
+    def is_consequence(event: Event) -> bool:
+        is_later_child_outcome = event.number >= cancel_number and event.type == "child.completed"
+        return is_later_child_outcome and decode(event.value)["status"] == "cancelled"
+
+    return [event for event in events if not is_consequence(event)]

@@ -102,6 +102,9 @@ class _StopCause(NamedTuple):
 class Hosted:
     """One call of `ctx.host`: the code's tasks, and the operations that they have called.
 
+    Each section of the class has one job: running the code to its end (`execute`), running an operation for one of its
+    tasks (`perform`), and telling the attempt when the code is idle (`note_activity`).
+
     Attributes:
         attempt: the attempt whose code called `ctx.host`.
         numbering: assigns positions to the operations.
@@ -111,6 +114,7 @@ class Hosted:
         snapshots: the newest snapshot of each object that the code's steps share, by name.
         _branch: the branch that called `ctx.host`.
         _task: the task that runs the code's coroutine.
+        _swaps: the positions that `renumbering.py` has exchanged after an edit.
         _wait: what `_branch` waits on until something ends.
         _open_operations: the branch of each unfinished operation, with the group through which it can be stopped.
         _withdrawn: the withdrawn operations that have not ended, each with the `Straggler` that later work waits for.
@@ -120,6 +124,8 @@ class Hosted:
         _exposed: futures for the end of each running step whose early parts, such as tokens, the code has seen.
         _has_code_ended: whether `_task` has ended, and no cleanup of other tasks is awaited.
         _has_seen_cancel: whether `_task` was cancelled before it had ended.
+        _has_skipped_cleanup: whether `_report_skipped_cleanup` has logged its line.
+        _is_behind: whether the code's tasks have yet to begin, or to react to an outcome; see `catches_up`.
         _chapter_end: the signal with which one of the operations has ended the chapter.
         _stop_cause: why `_branch` was stopped; None unless it was, and may run its cleanup.
         _rejections: how many operations were rejected because the code should have ended.
@@ -134,30 +140,38 @@ class Hosted:
         self.attempt, self.claim = attempt, attempt.claim
         self._branch = branch
         self._position = branch.next_position()
-        self._task: asyncio.Task[Any] | None = None
-        self._wait: Wait | None = None
         self.numbering = Numbering(attempt, self._position)
         self._swaps = Swaps(self.numbering.stored.swaps, self._position)
-        self._withdrawn: dict[Branch, Straggler] = {}
-        self._open_operations: dict[Branch, BranchGroup] = {}
-        self._withheld_outcomes: set[asyncio.Future[Any]] = set()
+        self._outer = hosting.get()
+        self.snapshots: dict[str, Snapshot] = {}
+
+        # The code.
         self.tasks: WeakSet[asyncio.Task[Any]] = WeakSet()
-        self._callers: set[asyncio.Task[Any] | None] = set()
-        self.may_continue = True
         self.is_over = False
-        self._has_code_ended = self._has_skipped_cleanup = False
-        self._activity_count, self._active_at = 0, 0.0
-        self._end_busy: Callable[[], None] | None = None
-        self._idle_timer: asyncio.Handle | None = None
-        self._awaits_replay = self._has_seen_cancel = False
-        # Whether the code's tasks have yet to begin, or to react to an outcome; see `catches_up`.
+        self._task: asyncio.Task[Any] | None = None
+        self._wait: Wait | None = None
+        self._has_code_ended = False
+        self._has_seen_cancel = False
+        self._has_skipped_cleanup = False
         self._is_behind = True
         self._chapter_end: ChapterEnded | None = None
         self._stop_cause: _StopCause | None = None
-        self._rejections = 0
-        self._outer = hosting.get()
+
+        # Its operations.
+        self._open_operations: dict[Branch, BranchGroup] = {}
+        self._withdrawn: dict[Branch, Straggler] = {}
+        self._withheld_outcomes: set[asyncio.Future[Any]] = set()
+        self._callers: set[asyncio.Task[Any] | None] = set()
         self._exposed: set[asyncio.Future[None]] = set()
-        self.snapshots: dict[str, Snapshot] = {}
+        self._rejections = 0
+
+        # Idle detection.
+        self.may_continue = True
+        self._activity_count = 0
+        self._active_at = 0.0
+        self._end_busy: Callable[[], None] | None = None
+        self._idle_timer: asyncio.Handle | None = None
+        self._awaits_replay = False
 
     # ------------------------------------------------------------------ the code
 
@@ -215,12 +229,13 @@ class Hosted:
         """
         attempt, signal = self.attempt, None
         while True:
-            is_finished = self._has_code_ended = task.done() and not self._waits_for_cleanup()
-            if is_finished and not self._open_operations:
+            self._has_code_ended = task.done() and not self._watch_unwinding_tasks()
+            if self._has_code_ended and not self._open_operations:
                 return signal
-            # Nobody waits for the remaining operations. But a step that the code has seen parts of must finish, unless
-            # the code was cancelled or stopped.
-            if is_finished and (signal is not None or self._stop_cause is not None or not self._exposed):
+            # Once the code has ended, nobody waits for the remaining operations. But a step that the code has seen
+            # parts of must finish, unless the code was cancelled or stopped.
+            was_interrupted = signal is not None or self._stop_cause is not None
+            if self._has_code_ended and (was_interrupted or not self._exposed):
                 self._withdraw_all()
             self._wait = Wait()
             try:
@@ -234,8 +249,8 @@ class Hosted:
                 signal = raised
                 self._cancel(str(raised))
 
-    def _waits_for_cleanup(self) -> bool:
-        """Return whether the run's cancel is still unwinding one of the code's tasks, and arrange to be woken if so.
+    def _watch_unwinding_tasks(self) -> bool:
+        """Arrange to be woken by the tasks that the run's cancel is still unwinding, and return whether there are any.
 
         The main task may end first, because `asyncio.gather` raises as soon as one of its tasks does.
         """
@@ -310,7 +325,8 @@ class Hosted:
             self.note_activity()
             self.attempt.barrier.let_hosted_tasks_settle()
 
-        if self.attempt.cancellation.is_delivered and self.attempt.history.cancel.at is None:
+        is_new_cancel_of_run = self.attempt.cancellation.is_delivered and self.attempt.history.cancel.at is None
+        if is_new_cancel_of_run:
             cancel()  # A new cancel of the run must not wait, because the code's steps may be running.
         else:
             self.attempt.barrier.let_hosted_tasks_settle(cancel)
@@ -320,7 +336,8 @@ class Hosted:
 
         The attempt is then held for a few iterations of the event loop. The result is True once after each outcome.
         """
-        is_behind, self._is_behind = self._is_behind, False
+        is_behind = self._is_behind
+        self._is_behind = False
         if is_behind:
             self.attempt.barrier.let_hosted_tasks_settle()
         return is_behind
@@ -359,7 +376,9 @@ class Hosted:
             CancelledError: the `ctx.host` has ended or was stopped, or the run has left this worker.
             WrongTaskError: the operation was called inside a step.
         """
-        attempt, is_request = self.attempt, call[0].startswith("ctx.wait_for")
+        attempt = self.attempt
+        name, _, _ = call
+        is_request = name.startswith("ctx.wait_for")
         if self._rejections >= _MAX_REJECTIONS:
             # The code swallows its cancellation. Fewer handlers catch `Unwind`, and the pause lets other tasks run.
             discard(arguments)
@@ -370,13 +389,15 @@ class Hosted:
                 # The caller has declared no subject, so it is not the framework but the code that reads its stream.
                 await self.wait_for_exposed()
             self._check_caller(call)
-            prefix, identical_call = self.numbering.prefix_of(call[0], arguments)
+            prefix, identical_call = self.numbering.prefix_of(name, arguments)
             prefix = self._swaps.prefix_for(prefix)
         except BaseException:
             discard(arguments)
             raise
         outcome: asyncio.Future[Any] = attempt.worker.loop.create_future()
-        group = BranchGroup(f"{prefix}1", 1, stops=True, is_race=True)
+        # The operation is the first of its branch. A group with only that branch lets `_withdraw` stop it.
+        position = f"{prefix}1"
+        group = BranchGroup(position, 1, stops=True, is_race=True)
         # The task is created here, so that a step sees the context variables of its caller.
         branch = attempt.spawn(self._execute_operation(call, body, arguments, outcome), prefix, self._branch, group)
         caller = self.numbering.caller
@@ -384,17 +405,19 @@ class Hosted:
         unstored_calls = tuple(caller.unstored_calls)
         branch.add_identical_calls(unstored_calls if identical_call is None else (*unstored_calls, identical_call))
         self._open_operations[branch] = group
-        attempt.cursor.claim(f"{prefix}1")
-        self._callers.add(task := asyncio.current_task())
+        attempt.cursor.claim(position)
+        task = asyncio.current_task()
+        self._callers.add(task)
         branch.set_calling_task(task)
         _collect_branch(branch, task)
         self.note_activity()
         try:
             value = await outcome
             # Only a step is sure to have stored those labels.
-            for stored_call in unstored_calls if call[0] == "ctx.step" else ():
-                if stored_call in caller.unstored_calls:
-                    caller.unstored_calls.remove(stored_call)
+            if name == "ctx.step":
+                for stored_call in unstored_calls:
+                    if stored_call in caller.unstored_calls:
+                        caller.unstored_calls.remove(stored_call)
             return value
         except asyncio.CancelledError:
             if attempt.claim.is_over and task is not None and not task.cancelling():
@@ -465,7 +488,7 @@ class Hosted:
             if isinstance(error, ChapterEnded):
                 self._chapter_end = error
             if outcome.done():
-                pass
+                pass  # The caller has stopped waiting.
             elif isinstance(error, StepFailedError | ChildFailedError) and error.error_type == Withdrawn.__name__:
                 # The caller withdrew the operation in an earlier pass, and never saw this error. It keeps waiting, so
                 # that it withdraws the operation again.
@@ -505,7 +528,8 @@ class Hosted:
     def branch_for(self, call: CallSite, *arguments: Any) -> Branch:
         """Return a branch that only supplies the position of an operation that returns at once, like `ctx.now()`."""
         self._check_caller(call)
-        return Branch(self.numbering.prefix_of_value(call[0], arguments), self._branch, None)
+        name, _, _ = call
+        return Branch(self.numbering.prefix_of_value(name, arguments), self._branch, None)
 
     def renumber(self, missing: Recorded) -> bool:
         """Give an unclaimed record to a waiting call that is an edit of it. Return whether there was such a call."""
@@ -515,7 +539,8 @@ class Hosted:
         """Raise as `perform` describes if the current task may not call an operation."""
         running_code = running.get()
         if isinstance(running_code, RunningStep):
-            raise WrongTaskError(call[0], location_of(call), running_code.name)
+            name, _, _ = call
+            raise WrongTaskError(name, location_of(call), running_code.name)
         if self.is_over or self.attempt.claim.is_over or self._branch.is_stopped:
             self._rejections += 1
             is_cleaning_up = isinstance(sys.exception(), asyncio.CancelledError)
@@ -525,6 +550,13 @@ class Hosted:
             raise asyncio.CancelledError("the run no longer runs here")
 
     # ------------------------------------------------------------ idle detection
+    #
+    # Activity marks the attempt as busy, and returns to stage 1. `_check_idle` goes through the stages:
+    #
+    # 1. Wait until there has been no activity for `_QUIET_S`.
+    # 2. Wait for `SETTLE_ITERATIONS` iterations of the event loop.
+    # 3. If the pass has caught up with the journal, the code is idle, and the attempt is no longer busy.
+    # 4. Otherwise stay busy, and update `may_continue` every `_PAUSE_S`. `_awaits_replay` is set in this stage.
 
     async def settle(self) -> None:
         """Yield until the code's other tasks have done all that they can do without waiting."""
@@ -537,12 +569,15 @@ class Hosted:
         if self.is_over:
             return
         self._activity_count += 1
-        self._active_at, self.may_continue = monotonic_s(), True
-        self._end_busy = self._end_busy or self.attempt.scheduler.track_work(is_busy=True, for_outcome=False)
+        self._active_at = monotonic_s()
+        self.may_continue = True
+        if self._end_busy is None:
+            self._end_busy = self.attempt.scheduler.track_work(is_busy=True, for_outcome=False)
         if self._awaits_replay:
             self._cancel_idle_check()
+        # A check that is already scheduled sees the new count, and starts over.
         if self._idle_timer is None:
-            self._schedule_check(_QUIET_S, self._activity_count, 0)
+            self._schedule_check(_QUIET_S, self._activity_count, rounds=0)
 
     def _schedule_check(self, after_s: float, activity_count: int, rounds: int) -> None:
         self.attempt.local(IdleChecks).add(self)
@@ -571,7 +606,7 @@ class Hosted:
             # The code is busy with something other than an operation. Its next activity schedules another check.
             return
         if activity_count != self._activity_count:
-            self._schedule_check(_QUIET_S, self._activity_count, 0)
+            self._schedule_check(_QUIET_S, self._activity_count, rounds=0)
         elif rounds < SETTLE_ITERATIONS:
             self._schedule_check(0, activity_count, rounds + 1)
         elif attempt.cursor.is_caught_up:
@@ -596,11 +631,12 @@ class Hosted:
         """
         history, branches = self.attempt.history, self.attempt.scheduler.branches
         records = [history.recorded.get(branch.position) for branch in self._open_operations if branch.hosted is None]
+        has_new_operation = None in records
         # An operation without a recorded outcome may have been ended by an asyncio timer, which will fire again.
         for record in records:
             if record is not None and record.completed is None:
                 is_withdrawn = history.closing_outcome_of(record) == "cancelled"
-                if is_withdrawn or (record.kind != "request" and None not in records):
+                if is_withdrawn or (record.kind != "request" and not has_new_operation):
                     return False
         others = (task for task in self.tasks if task not in self._callers and task not in branches)
         return all(task.done() or awaits_other_tasks(task) for task in others)

@@ -127,12 +127,14 @@ class ParallelCalls:
         # In code mode, one tool calls others. An inner call's error goes to that code, and cancels nothing.
         if hosted is None or is_inside_call:
             return await make_call()
-        call = _ToolCall(_Hold(**record.fields.get(_HOLD_FIELD, {"steps": []})))
+        stored_hold = _Hold(**record.fields.get(_HOLD_FIELD, {"steps": []}))
+        call = _ToolCall(stored_hold)
         try:
             return await self._run_tracked(call, make_call)
         except handled:
             raise
         except Exception:
+            # Hold the error if other calls are running, another error is held, or an earlier pass has held this one.
             if self._running or self._reopened or call.stored_hold.steps:
                 await self._hold(hosted, call, record)
             raise
@@ -211,13 +213,14 @@ class ParallelCalls:
         The positions of the running steps are added to `steps`.
         """
         order, cursor = attempt.history.order, attempt.cursor
-        undelivered = (number for number in range(cursor.delivered, len(order)) if order[number] in steps)
-        last_outcome = max(undelivered, default=-1)
+        # The replay has delivered the outcomes of `steps` once it has delivered this many outcomes in all.
+        counts = (index + 1 for index in range(cursor.delivered, len(order)) if order[index] in steps)
+        needed_count = max(counts, default=0)
         while True:
             branches = [branch for branch in attempt.scheduler.branches.values() if self._includes(branch)]
             running = [branch for branch in branches if cursor.is_caught_up and _is_running(branch)]
             steps.update(branch.position for branch in running)
-            is_replaying = cursor.delivered <= last_outcome
+            is_replaying = cursor.delivered < needed_count
             if not (running or is_replaying):
                 return
             # A paused run delivers no outcome, and must be able to park.

@@ -47,7 +47,8 @@ class Swaps:
     def prefix_for(self, prefix: str) -> str:
         """Return the prefix to use for an operation whose arguments lead to this prefix."""
         # A hosted operation is the first in its branch, so its position is the prefix followed by "1".
-        return self._current_by_derived.get(f"{prefix}1", f"{prefix}1")[:-1]
+        derived = f"{prefix}1"
+        return self._current_by_derived.get(derived, derived)[:-1]
 
     def add(self, attempt: Attempt, position: str, other: str) -> None:
         """Swap two positions, and record that in the journal for later passes."""
@@ -56,7 +57,8 @@ class Swaps:
 
     def _swap(self, position: str, other: str) -> None:
         """Exchange two current positions, either of which may have been swapped before."""
-        first, second = (self._derived_by_current.get(current, current) for current in (position, other))
+        first = self._derived_by_current.get(position, position)
+        second = self._derived_by_current.get(other, other)
         self._current_by_derived |= {first: other, second: position}
         self._derived_by_current |= {other: first, position: second}
         self._count += 1
@@ -67,7 +69,8 @@ def renumber(attempt: Attempt, swaps: Swaps, missing: Recorded) -> bool:
 
     Returns whether there was such a call.
     """
-    history, new_calls, host = attempt.history, attempt.matcher.new_calls, group_of(missing.position)
+    history, new_calls = attempt.history, attempt.matcher.new_calls
+    host = group_of(missing.position)
     # Another worker still has the code that wrote the record, and can continue the run without a swap.
     if missing.code in attempt.codes_elsewhere() - {attempt.claim.workflow.code}:
         return False

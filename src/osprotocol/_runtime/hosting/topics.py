@@ -62,9 +62,10 @@ class InitialDigests:
         Put the result directly into a list that is the content. `_subjects` does not look for a `Topic` any deeper.
         """
         if id(shared) not in self._by_id:
-            portable, released = _subjects(attributes_of(shared) if kind_of(shared) == "object" else shared)
-            topic = Topic(portable.timeless, released.timeless)
-            self._by_id[id(shared)] = _InitialDigest(shared, topic.portable if portable == released else topic)
+            portable, legacy = _subjects(attributes_of(shared) if kind_of(shared) == "object" else shared)
+            topic = Topic(portable.timeless, legacy.timeless)
+            digest = topic.portable if portable == legacy else topic
+            self._by_id[id(shared)] = _InitialDigest(shared, digest)
         return self._by_id[id(shared)].digest
 
 
@@ -73,23 +74,25 @@ def subject_and_topic(content: Any) -> tuple[Subject, Topic]:
 
     The subject is that of release 0.2.0 if the journal already has it in that form.
     """
-    portable, released = _subjects(content)
-    is_from_release = portable != released and _is_in_journal(released)
+    portable, legacy = _subjects(content)
+    has_legacy_record = portable != legacy and _is_in_journal(legacy)
     outer = current_topic.get()
-    topic = Topic(_nested_topic(outer.portable, portable), _nested_topic(outer.legacy, released))
-    return released if is_from_release else portable, topic
+    topic = Topic(_nested_topic(outer.portable, portable), _nested_topic(outer.legacy, legacy))
+    subject = legacy if has_legacy_record else portable
+    return subject, topic
 
 
 def _subjects(content: Any) -> tuple[Subject, Subject]:
     """Return the subject of some content, and the subject that release 0.2.0 computed for it."""
-    portable = released = content
+    portable = legacy = content
     if type(content) is list and Topic in map(type, content):
-        portable = [item.portable if type(item) is Topic else item for item in content]
-        released = [item.legacy if type(item) is Topic else item for item in content]
+        portable = [element.portable if type(element) is Topic else element for element in content]
+        legacy = [element.legacy if type(element) is Topic else element for element in content]
     reader = ContentReader(is_portable=True)
     subject = subject_of(portable, reader)
-    may_differ = reader.has_legacy_digest or released is not portable
-    return subject, subject_of(released) if may_differ else subject
+    may_differ = reader.has_legacy_digest or legacy is not portable
+    legacy_subject = subject_of(legacy) if may_differ else subject
+    return subject, legacy_subject
 
 
 def _is_in_journal(subject: Subject) -> bool:

@@ -28,7 +28,7 @@ def finished_cleanups(history: History, plan: RetryPlan) -> list[Recorded]:
     """
     followers = set(downstream_of(plan.offered, plan.forgotten))
     reactions = (position for position in plan.offered if position in followers or history.markers.is_cleanup(position))
-    return _successful_calls(map(history.recorded.__getitem__, reactions))
+    return _successful_calls(history.recorded[position] for position in reactions)
 
 
 def cleanups_in_host(history: History, failed: Recorded) -> list[Recorded]:
@@ -50,9 +50,9 @@ def _successful_calls(records: Iterable[Recorded]) -> list[Recorded]:
 def cleanup_warning(cleanups: Sequence[Recorded]) -> str:
     """Return the warning about finished cleanup calls for the log of the retry."""
     calls = list(dict.fromkeys(record.description for record in cleanups))
-    listed = ", ".join(calls[:_MAX_LISTED_CALLS]) + (
-        f" and {len(calls) - _MAX_LISTED_CALLS} more" if len(calls) > _MAX_LISTED_CALLS else ""
-    )
+    listed = ", ".join(calls[:_MAX_LISTED_CALLS])
+    if len(calls) > _MAX_LISTED_CALLS:
+        listed += f" and {len(calls) - _MAX_LISTED_CALLS} more"
     return (
         f"{listed} already ran after the failure, and will not run again. If that cleanup has released or undone "
         "something, this retry continues without it; use ctx.saga() for work that a retry must begin again"

@@ -8,6 +8,8 @@ them: their records lose their positions, and are matched by call instead. A *fo
 it is a step, its record moves to `History.undone`, so that the step keeps its idempotency key. An *offered* record
 moves to `History.reusable`, and its outcome goes to the call that repeats it. `retry_plan.py` decides which is which.
 
+A saga that has rolled back is *discarded*: its records are dropped, and it begins again with new idempotency keys.
+
 Two more terms: a *late result* is one that a step returned after the run had stopped waiting for it, for example after
 a timeout. An at-most-once step is *in doubt* if it has started and its outcome is unknown, so that a person has to
 decide.
@@ -53,6 +55,14 @@ _MARKERS_KEPT_AFTER_DISCARD = DiscardedSaga, OfferedSaga, UndoneCall
 
 class History:
     """The contents of one chapter's journal. Operations that the current pass records are not added.
+
+    The sections of the class have different callers:
+
+    - The running pass asks the *queries*, and consumes *what is used once*.
+    - `reader.py` adds the *new facts* from the journal. The pass adds a few as they happen, such as markers.
+    - The methods under *positions* move records. `reader.py` repeats such a move whenever it reads its event, so a
+      change to one also changes how existing journals are read.
+    - The last section is for `_engine/runs/`, which reduces the history of an ended run to what its retry or fork gets.
 
     The operations:
         recorded: the record of each operation, by position.
@@ -268,7 +278,8 @@ class History:
 
     def take_input(self) -> str:
         """Return the JSON of the chapter's input, and drop the history's reference to it. Call this only once."""
-        text, self.input = self.input, None
+        text = self.input
+        self.input = None
         return text or "null"
 
     def take_carried(self, is_same: Callable[[Recorded], bool]) -> Recorded | None:
@@ -330,9 +341,11 @@ class History:
 
         Args:
             forgotten: the positions of the operations that are executed again. For a saga, all its records are dropped.
-            offered: the positions of the operations whose outcomes may be reused. None means that version 0.1 recorded
+            offered: the positions of the operations whose outcomes may be reused. None means that release 0.1 recorded
                 the retry; it had no such list, and reused the answers among the `forgotten` operations.
         """
+        is_from_0_1 = offered is None
+        offered = offered or ()
         # Drop the interrupted steps that came after a forgotten operation, since the retry may take another path.
         if self.interrupted:
             for position in downstream_of(self.interrupted, forgotten):
@@ -340,14 +353,14 @@ class History:
         # Sagas come first, so that the loops below do not move the records of a discarded saga to a pool.
         if blocks := self.saga_blocks():
             self._discard_sagas(blocks, blocks.keys() & forgotten)
-            self._offer_sagas(blocks, set(offered or ()))
-        for position in (*forgotten, *(offered or ())):
+            self._offer_sagas(blocks, set(offered))
+        for position in (*forgotten, *offered):
             self._displace(position)
             if position in self.late:
                 self.reusable.add(self.late.pop(position))
         for position in forgotten:
-            self._forget(position, keeps_answer=offered is None)
-        for position in offered or ():
+            self._forget(position, keeps_answer=is_from_0_1)
+        for position in offered:
             self._offer(position)
         self.order = [position for position in self.order if position == CANCEL or position in self.recorded]
 
@@ -366,7 +379,8 @@ class History:
         def is_inside(position: str) -> bool:
             return block_of(position, discarded) is not None
 
-        self._drop_leftovers_undone_by(set().union(*undos_by_block(self.recorded, discarded).values()))
+        undos_by_saga = undos_by_block(self.recorded, discarded)
+        self._drop_leftovers_undone_by({undo for undos in undos_by_saga.values() for undo in undos})
         for position, step in self.interrupted.items():
             if step.key is not None and is_inside(position):
                 # The interrupted step had taken the key of an earlier try, so that try must not pass it on again.
@@ -414,7 +428,7 @@ class History:
         """Remove the record at `position`, so that its operation is executed again.
 
         A step moves to `undone`, and a child run that has started becomes reusable without its outcome. With
-        `keeps_answer`, an answered request stays reusable, as in version 0.1. Any other record is dropped.
+        `keeps_answer`, an answered request stays reusable, as in release 0.1. Any other record is dropped.
         """
         self.markers.remove(position, UnreadAnswer())
         record = self.recorded.pop(position, None)
@@ -473,7 +487,7 @@ class History:
             # A step must keep a key of its own, because a try that timed out may have had its effect.
             has_own_key = record.key is not None
             if record.kind == "child" or has_own_key:
-                self.set_aside([position], [])
+                self.set_aside(forgotten=[position], offered=[])
             else:
                 del self.recorded[position]
 

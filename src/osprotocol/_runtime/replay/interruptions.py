@@ -59,7 +59,8 @@ def running_steps_in(event: Event, code: str | None) -> Iterator[Recorded]:
     calls = map(RunningCall._make, decode(event.digest or "[]"))
     # In the event's value, the field "key" has the position.
     calls_by_name_only = (
-        RunningCall(step["key"], step["name"], None, None, code) for step in decode(event.value)["steps"]
+        RunningCall(step["key"], step["name"], digest=None, key=None, source_version=code)
+        for step in decode(event.value)["steps"]
     )
     for call in calls if event.digest else calls_by_name_only:
         begun = event._replace(position=call.position, name=call.name, digest=None, value=None)
@@ -103,9 +104,8 @@ class Crash(NamedTuple):
 
     def is_patched(self, position: str) -> bool:
         """Return whether a patch at `position`, around it or before it has kept the run on its old code."""
-        return not self.patched_positions.isdisjoint((position, *groups_around(position))) or bool(
-            downstream_of([position], self.patched_positions)
-        )
+        is_at_or_around = not self.patched_positions.isdisjoint((position, *groups_around(position)))
+        return is_at_or_around or bool(downstream_of([position], self.patched_positions))
 
 
 def crash_at(
@@ -127,7 +127,8 @@ def crash_at(
         for position, record in waits.items()
         if record.kind == "sleep" and decode(record.last.value)["until"] <= event.at
     }
-    return Crash([source_version], frozenset(elapsed_sleeps | (waits.keys() & answered.keys())), set(), [])
+    ended_waits = frozenset(elapsed_sleeps | (waits.keys() & answered.keys()))
+    return Crash([source_version], ended_waits, patched_positions=set(), lenient_source_versions=[])
 
 
 def entries_for_retry(interrupted: Iterable[Recorded], crashes: Iterable[Crash]) -> Iterator[c.Entry]:
@@ -137,8 +138,9 @@ def entries_for_retry(interrupted: Iterable[Recorded], crashes: Iterable[Crash])
     and each crash has an entry whose name is its newest source version.
     """
     empty = c.Entry(STEPS_RUNNING, value='{"steps":[]}')
-    if calls := [
+    calls = [
         RunningCall(step.position, step.name, step.stored_digest, step.key, step.source_version) for step in interrupted
-    ]:
+    ]
+    if calls:
         yield empty._replace(digest=running_steps_digest(calls))
     yield from (empty._replace(name=crash.source_versions[-1]) for crash in crashes)

@@ -5,6 +5,8 @@ only counted. The reader also repeats the bookkeeping of earlier passes. A retry
 the pools `History.reusable` and `History.undone`, and when a later event shows that a call has used such a record, the
 reader removes it from its pool, so that no second call gets it.
 
+The handlers are named after their events. `history.py` defines the pools and the other attributes that they fill.
+
 An *inherited* event is a copy that a retry or fork got from its source run. An *interrupted* step is one of which the
 journal says only that it was running. A *late result* is one that a step returned after the run had stopped waiting for
 it.
@@ -66,7 +68,7 @@ def read_journal(events: Sequence[Event]) -> History:
         CorruptDatabaseError: a record has an invalid position, or a retry does not say what it forgets.
     """
     history = History()
-    JournalReader(history, {}).read(events)
+    JournalReader(history, source_version_by_former={}).read(events)
     return history
 
 
@@ -330,7 +332,7 @@ class JournalReader:
         """Add the running steps that have no record to `History.interrupted`."""
         history = self._history
         if event.name is not None:  # An inherited crash has its source version as the event's name.
-            history.crashes += (crash_at(event, self._current_version_of(event.name), {}, {}),)
+            history.crashes += (crash_at(event, self._current_version_of(event.name), recorded={}, answered={}),)
         for step in running_steps_in(event, self._code):
             # An entry that has only a name must not replace an earlier entry, which may have a digest.
             adds_information = step.digest or step.position not in history.interrupted

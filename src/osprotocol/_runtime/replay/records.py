@@ -6,14 +6,15 @@ later call finds it by name and digest.
 
 A step is *cut off* if it was stopped from outside while it executed, as by a timeout or a crash. An operation is
 *withdrawn* if its caller stopped waiting for it, as happens to the loser of a race. A *late result* is one that a step
-returned after the run had stopped waiting. "Late 0.1" is the release 62416b8, the last whose digests covered only the
-JSON of the arguments.
+returned after the run had stopped waiting. An at-most-once step is *in doubt* if it has started and its outcome is
+unknown. The digests of release 0.1, up to its late build (62416b8), covered only the JSON of the arguments.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Iterator
-from typing import Any, Literal, NamedTuple
+from enum import IntEnum, auto
+from typing import Any, Literal, NamedTuple, TypeAlias
 
 from osprotocol._lifecycle import saga_records
 from osprotocol._lifecycle.formats import FIRST_FORMAT
@@ -49,6 +50,21 @@ _SAGA_DESCRIPTION_BY_TYPE = {
 }
 _OLD_DIGEST_SIZE = -1
 """Stands for the length of `Fingerprint.parts` in a fingerprint without an identity, as up to late 0.1."""
+
+
+class _By(IntEnum):
+    """The ways to look up a record in a pool. Each comment lists what follows the member in an `_IndexKey`."""
+
+    POSITION = auto()  # position
+    NAME = auto()  # kind, name
+    DIGEST = auto()  # kind, name, digest
+    ARGUMENTS = auto()  # kind, name, `Fingerprint.arguments`; only steps and child runs
+    PARTS_SIZE = auto()  # kind, name, `_parts_size_of` the fingerprint; only steps and child runs
+    INTERRUPTED = auto()  # name; only interrupted steps
+
+
+_IndexKey: TypeAlias = tuple[Hashable, ...]
+"""A member of `_By`, followed by the values to look up."""
 
 
 class PreviousRun(NamedTuple):
@@ -267,8 +283,11 @@ class Recorded:
     @property
     def was_withdrawn(self) -> bool:
         """Whether this is a step or child run that was stopped because its caller no longer waited for it."""
-        outcome = decode(self.last.value) if self.failure else {}
-        return (outcome if self.kind == "step" else outcome.get("error") or {}).get("type") == "Withdrawn"
+        if not self.failure:
+            return False
+        outcome = decode(self.last.value)
+        error = outcome if self.kind == "step" else outcome.get("error") or {}
+        return bool(error.get("type") == "Withdrawn")
 
     @property
     def has_unknown_effect(self) -> bool:
@@ -276,8 +295,10 @@ class Recorded:
         failure = self.failure if self.kind == "step" else None
         if failure is None or not failure.get("terminal"):
             return False
+        if CUT_OFF in failure:
+            return bool(failure[CUT_OFF])
         # Releases up to 0.4.0 did not write the field, so their records are judged by the error.
-        return bool(failure.get(CUT_OFF, self.was_withdrawn or failure.get("code") in _CUT_OFF_CODES))
+        return self.was_withdrawn or failure.get("code") in _CUT_OFF_CODES
 
     @property
     def was_withdrawn_in_doubt(self) -> bool:
@@ -381,7 +402,7 @@ class ReusableRecords:
 
     def __init__(self) -> None:
         self.by_id: dict[int, Recorded] = {}
-        self._index: dict[Hashable, dict[int, Recorded]] = {}
+        self._index: dict[_IndexKey, dict[int, Recorded]] = {}
         """The records under each key of `_index_keys_of`, by their ``id()``, in the order in which they were added."""
         self._part_sizes: dict[int, None] = {}
         """The `_parts_size_of` each step's fingerprint that was ever added, as a set. It never shrinks."""
@@ -405,7 +426,8 @@ class ReusableRecords:
     def remove(self, recorded: Recorded) -> None:
         """Remove a record, which must be in the pool, and update `last_taken_position`."""
         del self.by_id[id(recorded)]
-        self.last_taken_position = self.last_taken_position if recorded.kind == "value" else recorded.position
+        if recorded.kind != "value":
+            self.last_taken_position = recorded.position
         for key in _index_keys_of(recorded):
             del self._index[key][id(recorded)]
 
@@ -420,28 +442,28 @@ class ReusableRecords:
 
     def at(self, position: str) -> list[Recorded]:
         """Return the records that were recorded at `position`."""
-        return list(self._lookup(position))
+        return list(self._lookup(_By.POSITION, position))
 
     def find_same_call(self, other: Recorded) -> Recorded | None:
         """Return the record with the same kind, name, digest and position as `other`, or None."""
-        same_calls = self._lookup(other.kind, other.name, other.digest)
+        same_calls = self._lookup(_By.DIGEST, other.kind, other.name, other.digest)
         return next((record for record in same_calls if record.position == other.position), None)
 
     def with_name(self, kind: str, name: str) -> Iterable[Recorded]:
         """Return the records of one step or workflow, whatever their arguments."""
-        return self._lookup(kind, name)
+        return self._lookup(_By.NAME, kind, name)
 
     def interrupted(self, name: str, position: str) -> list[Recorded]:
         """Return the interrupted calls of the step `name`, except those in branches parallel to `position`."""
-        return [step for step in self._lookup(STEPS_RUNNING, name) if not are_concurrent(step.position, position)]
+        return [step for step in self._lookup(_By.INTERRUPTED, name) if not are_concurrent(step.position, position)]
 
     def with_digest(self, name: str, digest: str) -> Iterable[Recorded]:
         """Return the steps with this name and exactly this digest."""
-        return self._lookup("step", name, digest)
+        return self._lookup(_By.DIGEST, "step", name, digest)
 
     def with_arguments(self, name: str, arguments_digest: str, kind: str = "step") -> Iterable[Recorded]:
         """Return the calls with this name and this `Fingerprint.arguments`, whatever else differs."""
-        return self._lookup(kind, name, "arguments", arguments_digest)
+        return self._lookup(_By.ARGUMENTS, kind, name, arguments_digest)
 
     def with_other_parts(self, name: str, fingerprint: Fingerprint) -> Iterator[Recorded]:
         """Yield the steps of this name whose arguments have more or fewer parts, or an earlier release's digest.
@@ -449,7 +471,7 @@ class ReusableRecords:
         Such a step may be the same call although its digest differs, for example after a deploy has added a field.
         """
         for size in sorted(self._part_sizes.keys() - {_parts_size_of(fingerprint)}):
-            yield from self._lookup("step", name, size)
+            yield from self._lookup(_By.PARTS_SIZE, "step", name, size)
 
     def take_for(self, event: Event, digest: str | None) -> Recorded | None:
         """Remove and return the record whose outcome a journal event has reused; None if there is none.
@@ -458,7 +480,7 @@ class ReusableRecords:
         the event's digest without its details.
         """
         kind, position = event.type.partition(".")[0], event.position or ""
-        answers = self._lookup(kind, event.name, digest) if kind == "request" else ()
+        answers = self._lookup(_By.DIGEST, kind, event.name, digest) if kind == "request" else ()
         same_answers = [answer for answer in answers if answer.last.value == event.value]
         if not same_answers:
             return self.take(position, kind, event.name, digest)
@@ -488,8 +510,9 @@ class ReusableRecords:
                 digests are compared.
         """
         equal_by_id = self._equal_records(kind, name, digest)
+        is_match = is_same or (lambda record: id(record) in equal_by_id)
         at_position = (record for record in self.at(position) if (record.kind, record.name) == (kind, name))
-        match = next(filter(is_same or (lambda record: id(record) in equal_by_id), at_position), None)
+        match = next(filter(is_match, at_position), None)
         is_counted_generated_value = kind == "value" and bool(digest)
         may_have_moved = kind in _CALL_KINDS or is_counted_generated_value
         if match is None and may_have_moved:
@@ -504,15 +527,14 @@ class ReusableRecords:
         If a step or child run has none, return the records with an old digest, which covers only the arguments, for the
         same arguments.
         """
-        equal = self._index.get((kind, name, digest), {})
+        equal = self._index.get((_By.DIGEST, kind, name, digest), {})
         if equal or kind not in _CALL_KINDS:
             return equal
         arguments_digest = parse_fingerprint(digest or "").arguments
-        same_arguments = (
-            self.with_arguments(name or "", arguments_digest)
-            if kind == "step"
-            else self._lookup(kind, name, arguments_digest)
-        )
+        if kind == "step":
+            same_arguments = self.with_arguments(name or "", arguments_digest)
+        else:  # The old digest of a child run is nothing but the digest of its arguments.
+            same_arguments = self._lookup(_By.DIGEST, kind, name, arguments_digest)
         return {id(record): record for record in same_arguments if record.has_old_digest}
 
 
@@ -524,13 +546,17 @@ def _parts_size_of(fingerprint: Fingerprint) -> int:
     return _OLD_DIGEST_SIZE if fingerprint.identity is None else len(fingerprint.parts)
 
 
-def _index_keys_of(recorded: Recorded) -> list[Hashable]:
-    """Return the keys under which the pool indexes a record. Each lookup method uses one of these shapes."""
-    operation = recorded.kind, recorded.name
-    keys: list[Hashable] = [(recorded.position,), operation, (*operation, recorded.digest)]
+def _index_keys_of(recorded: Recorded) -> list[_IndexKey]:
+    """Return the keys under which the pool indexes a record."""
+    kind, name = recorded.kind, recorded.name
+    keys: list[_IndexKey] = [
+        (_By.POSITION, recorded.position),
+        (_By.NAME, kind, name),
+        (_By.DIGEST, kind, name, recorded.digest),
+    ]
     if recorded.is_call:
-        keys.append((*operation, "arguments", recorded.fingerprint.arguments))
-        keys.append((*operation, _parts_size_of(recorded.fingerprint)))
+        keys.append((_By.ARGUMENTS, kind, name, recorded.fingerprint.arguments))
+        keys.append((_By.PARTS_SIZE, kind, name, _parts_size_of(recorded.fingerprint)))
     if recorded.is_interrupted:
-        keys.append((STEPS_RUNNING, recorded.name))
+        keys.append((_By.INTERRUPTED, name))
     return keys

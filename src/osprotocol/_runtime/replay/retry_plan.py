@@ -10,6 +10,9 @@ The *causes* are the failures that led to the error which ended the attempt. A *
 automatically. An operation is *withdrawn* if its caller stopped waiting for it. *Hosted* code runs in a `ctx.host`,
 where positions say nothing about order, so times and event numbers are compared instead. Nothing here changes the
 history.
+
+The plan is made on a `SagaOutline`, in which a saga that has rolled back is one operation. A position is *pinned* if it
+must stay for a saga's sake, although it may be a dependent.
 """
 
 from __future__ import annotations
@@ -101,7 +104,8 @@ def _plan(
     pinned = sagas.pinned_positions(repeats, cleanup)
     seen_outcomes = _outcomes_since(history, repeats)
     dependents = _dependents(history, repeats, seen_outcomes, cleanup, pinned)
-    withdrawn = _withdrawn_in_hosts(history, _without(filter(failures.__contains__, seen_outcomes), pinned))
+    seen_failures = [position for position in seen_outcomes if position in failures]
+    withdrawn = _withdrawn_in_hosts(history, _without(seen_failures, pinned))
     reusable = [*_reusable_dependents(sagas, dependents, repeats, is_automatic=is_automatic), *withdrawn.steps_in_doubt]
     # These records no longer say what is true, so they are forgotten even if they could be offered.
     outdated = [*_unread_messages(history, {*repeats, *dependents}), *_finished_late(history, reusable)]
@@ -335,7 +339,9 @@ def _finished_late(history: History, positions: Iterable[str]) -> list[str]:
     That late result leaves no doubt about the step, so the retry reuses it instead of asking a person.
     """
     finished = []
-    for position in filter(history.late.__contains__, positions):
+    for position in positions:
+        if position not in history.late:
+            continue
         step = history.recorded[position]
         if step.was_withdrawn_in_doubt and step.is_same_call(history.late[position]):
             finished.append(position)

@@ -121,7 +121,7 @@ class Accepts(NamedTuple):
 
     Attributes:
         covers_input: whether the run may continue without the input fields that the code does not know.
-        renames: a ``(RENAME, digest)`` pair for each renamed field that may take its default.
+        renames: a ``(ACCEPTED_RENAME, digest)`` pair for each renamed field that may take its default.
         unused: the accepts that were given since the run last recorded an operation, by position.
     """
 

@@ -6,6 +6,8 @@ call that may not be safe to repeat. A person has to confirm any new call that m
 Different arguments prove nothing here, because the steps before the call have new results. So every new call of the
 same name is suspected, until the discarded call is *settled*: a new call has the corresponding position in the
 restarted saga, or the same arguments. A wrong suspicion costs only an unnecessary question.
+
+These calls are unrelated to `History.undone`, the pool of failed steps that a retry executes again.
 """
 
 from __future__ import annotations
@@ -66,8 +68,10 @@ class UndoneCalls:
     def _find(self, position: str, argument_digests: Iterable[str]) -> Repetition | None:
         """Match a call by its position in the saga, else by its arguments, else as a mere suspect."""
         arguments_by_position = self._arguments_by_position
-        if in_place := tuple(filter(arguments_by_position.__contains__, self._markers.earlier_positions(position))):
-            return Repetition(in_place[-1], in_place)
+        corresponding = self._markers.earlier_positions(position)
+        in_place = tuple(earlier for earlier in corresponding if earlier in arguments_by_position)
+        if in_place:
+            return Repetition(in_place[-1], settles=in_place)
         # A call that this very position has settled in an earlier pass still counts, so that a replay gets the same
         # answer.
         unsettled = [
@@ -76,13 +80,14 @@ class UndoneCalls:
             if self._repeater_by_position.get(earlier, position) == position
         ]
         digests = set(argument_digests)
-        if same_arguments := next(
-            (earlier for earlier in unsettled if arguments_by_position[earlier] in digests), None
-        ):
-            return Repetition(same_arguments, (same_arguments,))
-        # A call in a branch parallel to the saga is not suspected.
-        suspects = (earlier for earlier in unsettled if not are_concurrent(self._saga_of(earlier), position))
-        return next(map(Repetition, suspects), None)
+        for earlier in unsettled:
+            if arguments_by_position[earlier] in digests:
+                return Repetition(earlier, settles=(earlier,))
+        for earlier in unsettled:
+            # A call in a branch parallel to the saga is not suspected.
+            if not are_concurrent(self._saga_of(earlier), position):
+                return Repetition(earlier)
+        return None
 
     def _saga_of(self, position: str) -> str:
         """Return the position of the outermost discarded saga that contains a discarded call."""

@@ -87,7 +87,7 @@ def _reason_between(
     for retry in retries:
         if reason is not None:
             return reason
-        work = _work_since(reader, retry, 0, call.position)
+        work = _work_since(reader, retry, after_event=0, position=call.position)
         # The events before the first claim are copies that the retry has inherited.
         own_events = dropwhile(lambda event: event.type != "run.claimed", work)
         reason = _reason_in(list(own_events), call)
@@ -110,16 +110,15 @@ def _reason_in_parents(reader: Reader, first: RunState, last: RunState, saved_at
     parent = reader.load(child.parent)
     if parent is None:
         return _UNKNOWN_REASON
-    work = _work_since(reader, parent, 0, child.position or "")
+    work = _work_since(reader, parent, after_event=0, position=child.position or "")
     events = list(dropwhile(lambda event: not _is_start_of(event, child), work))
     # Search the parent's retries up to the one that awaits `last`, or all of them if `last` has no parent.
     last_parent = last_successor(reader.find, parent.id) if last.parent is None else reader.load(last.parent)
     if not events or last_parent is None:
         return _UNKNOWN_REASON
     started = events[0]
-    return _reason_between(
-        reader, parent, last_parent, _ExecutedCall(started.position or "", started.name or "", saved_at), events
-    )
+    child_call = _ExecutedCall(started.position or "", started.name or "", saved_at)
+    return _reason_between(reader, parent, last_parent, child_call, events)
 
 
 def _is_start_of(event: Event, child: RunState) -> bool:
@@ -162,14 +161,15 @@ def work_query(run_key: int, after_event: int, position: str) -> Need:
     # Without that filter, each failed item of a large map would read the records of all others. The group in which the
     # call has the highest branch number is taken as the widest.
     numbers = position.split(".")
+    # Every second number is a branch. Those from `HOSTED` on are digests, and their branches do not count as parallel.
     branch_indexes = [index for index in range(1, len(numbers), 2) if int(numbers[index]) < HOSTED]
-    widest_index = max(branch_indexes, key=lambda index: int(numbers[index]), default=None)
-    patterns = (
-        ("", "")
-        if widest_index is None
-        else (".".join([*numbers[:end], "%"]) for end in (widest_index, widest_index + 1))
-    )
-    return "work_since", (run_key, after_event, *patterns)
+    group_pattern = branch_pattern = ""  # Outside any group, nothing is excluded.
+    if branch_indexes:
+        widest_index = max(branch_indexes, key=lambda index: int(numbers[index]))
+        group = ".".join(numbers[:widest_index])
+        group_pattern = f"{group}.%"
+        branch_pattern = f"{group}.{numbers[widest_index]}.%"
+    return "work_since", (run_key, after_event, group_pattern, branch_pattern)
 
 
 # ------------------------------------------------------------- within one journal
@@ -197,7 +197,9 @@ def _may_hide_cleanup(events: Iterable[Event], call: _ExecutedCall) -> bool:
     A step leaves no record in its first moments. So this is the case if the worker died after the call had ended or a
     cancel was delivered, or if a cancel ended the run before its code had finished.
     """
-    has_outcome = has_cancel = is_graceful = False
+    has_outcome = False  # The call has ended in this attempt.
+    has_cancel = False  # The code has received a cancel.
+    is_graceful = False  # A cancel has given the code time to clean up.
     for event in events:
         if event.type in SET_ASIDE_EVENTS:
             has_outcome = False  # The next attempt makes the call again.

@@ -70,17 +70,17 @@ def set_aside_by(event: Event) -> tuple[list[str], list[str] | None]:
     """Return the positions that the event of a retry or fork lists as forgotten, and those it lists as offered.
 
     Forgotten operations are executed again, and the outcomes of offered ones may be reused. The second list is None for
-    an event of version 0.1, which did not record it and reused only people's answers.
+    an event of release 0.1, which did not record it and reused only people's answers.
 
     Raises:
         CorruptDatabaseError: the first list is missing, or either is not a list of strings.
     """
     fields = decode(event.value)
-    lists = (fields.get("forgotten"), fields.get("offered", [])) if isinstance(fields, dict) else (None,)
-    if not all(map(_is_list_of_texts, lists)):
+    has_forgotten = isinstance(fields, dict) and _is_list_of_texts(fields.get("forgotten"))
+    if not has_forgotten or not _is_list_of_texts(fields.get("offered", [])):
         raise CorruptDatabaseError("journal", f"record {event.number} has no list of forgotten records")
     return fields["forgotten"], fields.get("offered")
 
 
 def _is_list_of_texts(value: object) -> bool:
-    return isinstance(value, list) and all(isinstance(item, str) for item in value)
+    return isinstance(value, list) and all(isinstance(element, str) for element in value)

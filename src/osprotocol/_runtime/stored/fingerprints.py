@@ -51,7 +51,7 @@ class IdentityFlags(NamedTuple):
 
     Attributes:
         is_opaque: the call receives something that cannot be inspected but rarely decides the result, such as a lock or
-            a library's client. Equal digests then prove the same call only at the same position.
+            a library's client. At another position, equal digests may then not prove the same call.
         is_unknown: it receives something that cannot be inspected and does decide the result, such as the items of an
             iterator. Equal digests then never prove the same call.
         is_cut: the inspection stopped early, so the digests depend on where it stopped.
