@@ -27,8 +27,8 @@ def format_of(data: str | bytes, schema: str | None = None) -> int:
     with suppress(ValueError, TypeError, AttributeError):  # Damaged metadata is reported by whoever loads the value.
         notes = notes_in(data)
         provenance = Provenance(*notes.pop(PROVENANCE, ()))
-        # The metadata names the value's classes, and without it a reader would or might choose another member of a
-        # union.
+        # The provenance names the value's classes. Without it, a reader would choose another member of a union
+        # (`is_needed`), or might do so because the receiver's union has members that look alike.
         if provenance.is_needed or (provenance.layout and schema and _has_lookalikes(schema)):
             return SAFE_RECOVERY
         if notes and is_too_new_for_0_3(notes):
@@ -48,25 +48,34 @@ def _has_lookalikes(schema: str) -> bool:
     root = decode(schema)
     definition_by_ref = {f"#/$defs/{name}": definition for name, definition in root.get("$defs", {}).items()}
     for union in _values_under("anyOf", root):
-        for first, later in combinations(
-            [definition_by_ref.get(ref, {}) for ref in dict.fromkeys(_values_under("$ref", union))], 2
-        ):
-            first_fields, later_fields = first.get("properties", {}), later.get("properties")
-            if (
-                later_fields is not None
-                and set(first.get("required", ())) <= later_fields.keys() <= first_fields.keys()
-            ):
-                constants = [
-                    name for name in later_fields if "const" in first_fields[name] and "const" in later_fields[name]
-                ]
-                if all(first_fields[name]["const"] == later_fields[name]["const"] for name in constants):
-                    return True
+        members = [definition_by_ref.get(ref, {}) for ref in dict.fromkeys(_values_under("$ref", union))]
+        for first, later in combinations(members, 2):
+            if _accepts_json_of(first, later):
+                return True
     return False
+
+
+def _accepts_json_of(first: dict[str, Any], later: dict[str, Any]) -> bool:
+    """Return whether the class with the schema `first` may accept the JSON of an instance of the class `later`."""
+    first_fields = first.get("properties", {})
+    later_fields = later.get("properties")
+    if later_fields is None:
+        return False
+    # `later` must have every field that `first` requires, and none that `first` lacks.
+    if not set(first.get("required", ())) <= later_fields.keys() <= first_fields.keys():
+        return False
+    # A field with a constant, such as ``kind: Literal["refund"]``, tells the two apart if the constants differ.
+    constants = [name for name in later_fields if "const" in first_fields[name] and "const" in later_fields[name]]
+    return all(first_fields[name]["const"] == later_fields[name]["const"] for name in constants)
 
 
 def _values_under(key: str, part: Any) -> Iterator[Any]:
     """Yield every value that is stored under `key`, at any depth of some JSON data."""
-    if isinstance(part, dict) and key in part:
-        yield part[key]
-    for inner in part.values() if isinstance(part, dict) else part if isinstance(part, list) else ():
-        yield from _values_under(key, inner)
+    if isinstance(part, dict):
+        if key in part:
+            yield part[key]
+        for inner in part.values():
+            yield from _values_under(key, inner)
+    elif isinstance(part, list):
+        for inner in part:
+            yield from _values_under(key, inner)

@@ -92,9 +92,10 @@ def audit_record_of(
     # A "following" command is one that the engine has derived from another change, such as the parent's cancel.
     if action is None or getattr(command, "following", False):
         return None
-    by, via = (getattr(command, "by", None), LOCAL) if actor is None else (actor.person, actor.via)
+    by = getattr(command, "by", None) if actor is None else actor.person
     if by is None:
         return None  # started by code, without a signed-in person
+    via = LOCAL if actor is None else actor.via
     request = reply if isinstance(reply, RequestState) else None
     detail = _detail(command, request) | _edit_detail(command, request, before)
     return AuditRecord(now, by, via, action, run, None if request is None else request.id, encode(detail))
@@ -139,9 +140,13 @@ def _edit_detail(command: c.Command, request: RequestState | None, before: RunSt
         decode(payload_of(request)),
         merge_secrets_schemas(decode(request.schema), request.payload, earlier.answer, request.answer),
     )
+    if not changes:
+        return {}
     listed = [{"field": change.field, "from": change.old, "to": change.new} for change in changes[:_MAX_LISTED_CHANGES]]
-    overflow = {"moreChanges": len(changes) - _MAX_LISTED_CHANGES} if len(changes) > _MAX_LISTED_CHANGES else {}
-    return {"changes": listed, **overflow} if listed else {}
+    detail: dict[str, object] = {"changes": listed}
+    if len(changes) > _MAX_LISTED_CHANGES:
+        detail["moreChanges"] = len(changes) - _MAX_LISTED_CHANGES
+    return detail
 
 
 def split_text(record: AuditRecord) -> tuple[AuditRecord, str | None]:
@@ -217,7 +222,11 @@ def _first_tampered_text(rows: Iterable[tuple[Any, ...]]) -> int | None:
     number = 0
     try:
         for number, detail, text, has_run in rows:
-            if has_run if text is None else _digest_of(text) != decode_or(detail, dict, {}).get(_TEXT_DIGEST):
+            if text is None:
+                is_tampered = has_run  # Only the deletion of its run may remove a text.
+            else:
+                is_tampered = _digest_of(text) != decode_or(detail, dict, {}).get(_TEXT_DIGEST)
+            if is_tampered:
                 return int(number)
     except (UnicodeDecodeError, CorruptDatabaseError):
         return int(number) + 1  # a later row has bytes that are not valid text
@@ -232,7 +241,8 @@ def _first_break(rows: Iterable[tuple[object, ...]]) -> int | None:
             record = AuditRecord._make(columns)
             if number != expected_number or chain_hash(previous_hash, expected_number, record) != stored_hash:
                 return expected_number
-            previous_hash, expected_number = str(stored_hash), expected_number + 1
+            previous_hash = str(stored_hash)
+            expected_number += 1
     except (UnicodeDecodeError, CorruptDatabaseError):
         return expected_number  # the row has bytes that are not valid text
     return None
@@ -262,6 +272,8 @@ def _with_text(detail: dict[str, Any], text: str | None) -> dict[str, Any]:
     digest = detail.pop(_TEXT_DIGEST, None)
     if digest is None:
         return detail
-    if text is None or _digest_of(text) != digest:
-        return {**detail, "erased" if text is None else "damaged": True}
+    if text is None:
+        return {**detail, "erased": True}
+    if _digest_of(text) != digest:
+        return {**detail, "damaged": True}
     return detail | {name: value for name, value in decode(text).items() if name in _ERASABLE}

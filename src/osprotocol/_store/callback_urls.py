@@ -11,6 +11,7 @@ import hashlib
 import hmac
 from urllib.parse import quote
 
+from osprotocol._store.queries import scalar
 from osprotocol._store.reader import Reader
 from osprotocol.errors import NotSupportedError
 
@@ -25,10 +26,10 @@ def url_for(reader: Reader, key: str, name: str) -> str:
     Raises:
         NotSupportedError: no server has served this database yet, so its address is unknown.
     """
-    setting_rows = [reader.rows("find_setting", (setting,)) for setting in (ADDRESS_SETTING, SECRET_SETTING)]
-    if not all(setting_rows):
+    address = scalar(reader.query("find_setting", ADDRESS_SETTING))
+    secret = scalar(reader.query("find_setting", SECRET_SETTING))
+    if address is None or secret is None:
         raise NotSupportedError("callback_url()", "embedded", "start 'osp serve' on this database to receive the call")
-    (((address,),), ((secret,),)) = setting_rows
     return f"{address}/webhooks/runs/{quote(key, safe='')}/{quote(name, safe='')}?token={token_of(secret, key, name)}"
 
 

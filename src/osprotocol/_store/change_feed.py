@@ -32,12 +32,17 @@ That lasts while this process keeps committing: the signals are its own, and eac
 class ChangeFeed:
     """Reads the commits of other processes for as long as anything in this process depends on them.
 
-    The feed is in one of three states:
+    The feed is in one of three states, until `stop` ends it for good:
 
-    - *Inactive*: nothing needs changes. `ensure_active` starts polling.
-    - *Polling*: a timer calls `_poll`, and signals deliver commits in between. A poll that finds the database quiet
-      puts the feed to sleep. Without a watcher, the feed never sleeps.
-    - *Asleep*: no timer is set, so an idle process does no work. On SQLite, the next write to the log resumes polling.
+    - *Inactive* (no `_poll_timer`, and not `_is_asleep`): nothing needs changes. `ensure_active` starts polling.
+    - *Polling* (`_poll_timer` is set): a timer calls `_poll`, and signals deliver commits in between. Each poll
+      chooses the next state: inactive if nothing needs changes, else asleep if the database is quiet. Without a
+      watcher, the feed never sleeps.
+    - *Asleep* (`_is_asleep`): no timer is set, so an idle process does no work, and only signals deliver commits.
+      Polling resumes when a signaled commit cannot be read, and on SQLite with the next write to the log.
+
+    Independently of that, the feed *listens* (`_is_listening`) while the watcher's descriptor is registered with the
+    event loop. A polling feed stops listening while signals would only waste time.
 
     Args:
         store: the store to read from.
@@ -64,24 +69,25 @@ class ChangeFeed:
         self._is_exact = watch is not None and watch.is_exact
         self._poll_interval_s = _RETRY_S if self._is_exact else _POLL_S
         self._errors = ErrorLog()
-        # The feed "listens" while the watcher's descriptor is registered with the event loop.
-        self._is_asleep = self._is_listening = False
-        # The store's counters as of the last poll, and the number of irrelevant signals in a row.
-        self._commits = self._external_commits = self._irrelevant_signals = 0
+        self._is_asleep = False
+        self._is_listening = False
+        # The store's counts of this process's commits and of other processes' commits, as of the last poll.
+        self._commits = 0
+        self._external_commits = 0
+        self._irrelevant_signals = 0  # in a row
         self._loop = asyncio.get_running_loop()
 
     def ensure_active(self) -> None:
         """Activate the feed if anything needs changes, and wake a store that has stopped listening to its server."""
+        if self._is_stopped:
+            return
         change_filter = self._store.change_filter
-        if (
-            self._store.is_resting
-            and self._wake_timer is None
-            and not self._is_stopped
-            and change_filter.is_interested()
-        ):
+        if self._store.is_resting and self._wake_timer is None and change_filter.is_interested():
             self._wake_timer = self._loop.call_later(_WAKE_DELAY_S, self._wake_store)
-        if self._poll_timer is None and not self._is_asleep and not self._is_stopped and change_filter.is_interested():
+        is_inactive = self._poll_timer is None and not self._is_asleep
+        if is_inactive and change_filter.is_interested():
             self._poll_in(self._poll_interval_s)
+            # With an exact watcher, the first poll starts the listening, once it has been able to read.
             self._set_listening(not self._is_exact and self._irrelevant_signals < _MAX_IRRELEVANT_SIGNALS)
 
     def resume_signals(self) -> None:
@@ -107,33 +113,50 @@ class ChangeFeed:
                 self._loop.remove_reader(self._watcher.fileno())
 
     def _poll_in(self, seconds: float) -> None:
-        """Schedule the next poll, in place of any that is already scheduled."""
+        """Enter the state *polling*: schedule the next poll, in place of any that is already scheduled."""
         if self._poll_timer is not None:
             self._poll_timer.cancel()
-        self._is_asleep, self._poll_timer = False, self._loop.call_later(seconds, self._poll)
+        self._is_asleep = False
+        self._poll_timer = self._loop.call_later(seconds, self._poll)
 
     def _poll(self) -> None:
         """Deliver new changes, and then go to sleep, poll again, or become inactive."""
-        could_read, store, watch = self._deliver(), self._store, self._watcher
-        # This process has not committed since the last poll, so the next signals are not its own.
-        if could_read and store.counters.commits == self._commits:
-            self._irrelevant_signals = 0
-        commits = store.counters.commits, store.counters.external_commits
+        could_read = self._deliver()
+        self._poll_timer = None
+
+        counters = self._store.counters
+        commits, external_commits = counters.commits, counters.external_commits
+        has_committed = commits != self._commits
+        has_anyone_committed = has_committed or external_commits != self._external_commits
+        self._commits = commits
+        self._external_commits = external_commits
+        if could_read and not has_committed:
+            self._irrelevant_signals = 0  # The next signals are probably not this process's own.
+
+        if self._is_stopped or not self._store.change_filter.is_interested():
+            self._set_listening(False)
+            return
+        if self._is_exact:
+            # An exact signal stays pending while the changes cannot be read, so listening to it would spin the loop.
+            self._set_listening(could_read)
+        else:
+            self._set_listening(self._irrelevant_signals < _MAX_IRRELEVANT_SIGNALS)
+
         # It is safe to sleep if every commit is signaled, or if nobody has committed since the last poll.
-        is_quiet = could_read and (self._is_exact or commits == (self._commits, self._external_commits))
-        self._poll_timer, (self._commits, self._external_commits) = None, commits
-        is_needed = not self._is_stopped and store.change_filter.is_interested()
-        # An exact signal stays pending while the changes cannot be read, so listening to it would spin the loop.
-        self._set_listening(
-            is_needed and (could_read if self._is_exact else self._irrelevant_signals < _MAX_IRRELEVANT_SIGNALS)
-        )
-        if is_needed and is_quiet and watch is not None and watch.report_writes(True):
-            watch.drain()
-            self._is_asleep = True
-            if store.is_behind():
-                self._on_signal(watch)  # a write came between this poll and `report_writes`
-        elif is_needed:
+        is_quiet = could_read and (self._is_exact or not has_anyone_committed)
+        if not (is_quiet and self._try_to_sleep()):
             self._poll_in(self._poll_interval_s)
+
+    def _try_to_sleep(self) -> bool:
+        """Enter the state *asleep* if the watcher can signal every write from now on, and return whether it can."""
+        watch = self._watcher
+        if watch is None or not watch.report_writes(True):
+            return False
+        watch.drain()
+        self._is_asleep = True
+        if self._store.is_behind():
+            self._on_signal(watch)  # a write came between the last poll and `report_writes`
+        return True
 
     def _deliver(self) -> bool:
         """Distribute what other processes have committed, and return whether the changes could be read."""
@@ -143,16 +166,17 @@ class ChangeFeed:
         if self._writer.is_between_commits and not self._writer.is_backing_off:
             with self._errors.guard("cannot see what other processes commit"):
                 changes = self._store.poll()
-        if changes is not None:
-            store = self._store
-            # Ready runs or changes of watched runs show that the signals are worth reacting to.
-            if not self._is_exact and (
-                store.work_hints.ready_count or store.change_filter.filter_watched(set(changes), False)
-            ):
-                self._irrelevant_signals = 0
-            with self._errors.guard("cannot handle a commit of another process"):
-                self._distribute(changes)
-        return changes is not None
+        if changes is None:
+            return False
+        store = self._store
+        # Ready runs or changes of watched runs show that the signals are worth reacting to.
+        if not self._is_exact and (
+            store.work_hints.ready_count or store.change_filter.filter_watched(set(changes), is_served=False)
+        ):
+            self._irrelevant_signals = 0
+        with self._errors.guard("cannot handle a commit of another process"):
+            self._distribute(changes)
+        return True
 
     def _on_signal(self, watch: WriteWatcher) -> None:
         """Deliver the signaled changes, and fall back to polling if they cannot be read or are irrelevant."""

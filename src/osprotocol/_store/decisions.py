@@ -16,13 +16,7 @@ from typing import Final, TypeAlias
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.close_request import DECIDED_BY_PEOPLE
-from osprotocol._lifecycle.notices import (
-    LIKE_VETO,
-    Notice,
-    parse_notice,
-    veto_after_rejection,
-    with_problem,
-)
+from osprotocol._lifecycle.notices import LIKE_VETO, Notice, parse_notice, veto_after_rejection, with_problem
 from osprotocol._lifecycle.state import Decision, Event, RequestState, RunState
 from osprotocol._store.rows import LogRow
 from osprotocol._store.transaction import Transaction
@@ -72,7 +66,7 @@ def _earlier_tries(transaction: Transaction, state: RunState, earlier_positions:
     children that the same call started in earlier tries of the parent.
     """
     run_keys = {state.key} if state.attempt > 1 else set()
-    if state.is_copied:
+    if state.is_copied:  # A run shares its seed with its originals, retries and forks.
         run_keys |= set(transaction.keys("runs_from_or_of_seed", state.seed)) - {state.key}
     if state.parent is not None:
         parents = _earlier_tries(transaction, transaction.state(state.parent), earlier_positions)
@@ -84,9 +78,13 @@ def _earlier_tries(transaction: Transaction, state: RunState, earlier_positions:
 
 def _is_current(transaction: Transaction, request: RequestState) -> bool:
     """Return whether a request is a gate (opened from outside the code), or belongs to its run's last chapter."""
-    # A request's id ends in the number of the event that opened it. An older request may have been carried over.
-    is_new = request.position is None or int(request.id.rpartition("-")[2]) > transaction.state(request.run).chapter
-    return is_new or request.id in requests_in(transaction.journal(request.run))
+    if request.position is None:
+        return True
+    # A request's id ends in the number of the event that opened it, and `chapter` is the chapter's first event.
+    _, _, opening_event = request.id.rpartition("-")
+    if int(opening_event) > transaction.state(request.run).chapter:
+        return True
+    return request.id in requests_in(transaction.journal(request.run))  # An older one may have been carried over.
 
 
 def _veto_text(request: RequestState) -> str | None:
@@ -94,10 +92,8 @@ def _veto_text(request: RequestState) -> str | None:
     if request.status != "rejected":
         return with_problem(request.message, None)
     rejections = [vote for vote in decode(request.responses) if not vote["approved"]]
-    names, reasons = (
-        ", ".join(vote["by"] for vote in rejections),
-        "; ".join(filter(None, (vote["reason"] for vote in rejections))),
-    )
+    names = ", ".join(vote["by"] for vote in rejections)
+    reasons = "; ".join(vote["reason"] for vote in rejections if vote["reason"])
     return veto_after_rejection(request.id, names, reasons)
 
 
@@ -108,19 +104,23 @@ def has_veto(transaction: Transaction, key: int) -> bool:
     """
     family = transaction.keys("family", key)
     transaction.prefetch("requests_of_run", ((run,) for run in family))
-    return any(
-        request.status == "rejected" if request.auto_approve else parse_notice(request.message).veto
-        for run in family
-        for request in transaction.requests(run)
-    )
+    return any(_causes_veto(request) for run in family for request in transaction.requests(run))
+
+
+def _causes_veto(request: RequestState) -> bool:
+    if request.auto_approve:
+        return request.status == "rejected"
+    return bool(parse_notice(request.message).veto)
 
 
 def requests_in(events: Iterable[Event]) -> dict[str, bool]:
     """Return whether the code has received the outcome of each request in a chapter's events, by request id."""
-    is_read_by_id, id_by_position = dict[str, bool](), dict[str | None, str]()
+    is_read_by_id: dict[str, bool] = {}
+    id_by_position: dict[str | None, str] = {}
     for event in events:
         if event.type in ("request.opened", "request.reused", "request.carried"):
-            request_id = id_by_position[event.position] = decode(event.value)["requestId"]
+            request_id = decode(event.value)["requestId"]
+            id_by_position[event.position] = request_id
             is_read_by_id[request_id] = False
         elif event.type == "request.completed" and event.position in id_by_position:
             is_read_by_id[id_by_position[event.position]] = True
@@ -151,7 +151,8 @@ def note_used(transaction: Transaction, request_id: str) -> None:
     """Remove the note that `note_unused` has put on a request, because a retry has read the answer after all."""
     for request in map(RequestState._make, transaction.rows("request_by_id", request_id)):
         if parse_notice(request.message).is_unused:
-            text, state = f"a retry has used the answer to request {request.id}", transaction.state(request.run)
+            state = transaction.state(request.run)
+            text = f"a retry has used the answer to request {request.id}"
             transaction.set_request_message(request, None)
             transaction.log(LogRow(state.key, transaction.now, "info", text, state.attempt))
 
@@ -162,10 +163,11 @@ def withdraw_request(transaction: Transaction, key: int, command: c.Withdraw) ->
         candidate for candidate in transaction.state(key).requests if candidate.position == command.position
     ]
     transaction.apply(key, command)
+    if loaded_requests:
+        note_unused(transaction, key, loaded_requests[-1].id)
+        return
     # A request that is already closed may not be part of the run's state, and must then be read.
-    for request in loaded_requests[-1:] or map(
-        RequestState._make, transaction.rows("request_at", key, command.position)
-    ):
+    for request in map(RequestState._make, transaction.rows("request_at", key, command.position)):
         note_unused(transaction, key, request.id)
 
 

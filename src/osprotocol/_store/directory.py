@@ -83,22 +83,22 @@ def resolve_user(query: Query, name: str) -> UserInfo | None:
     plain = name_key(name)
     exact = identity(name) if name.isprintable() else plain
     candidates = [user_of_row(row) for row in query("users_called", exact, plain, FORMER_ADDRESS_PREFIX + plain)]
-    return min(
-        candidates,
-        key=lambda user: (
-            identity(user.name) != exact,
-            identity(user.name) != plain,
-            user.account not in (exact, plain),
-        ),
-        default=None,
-    )
+
+    def rank(user: UserInfo) -> tuple[bool, bool, bool]:
+        """Return which of the three kinds of match a user has, the best kind first."""
+        return identity(user.name) == exact, identity(user.name) == plain, user.account in (exact, plain)
+
+    return max(candidates, key=rank, default=None)
 
 
 def eligibility_queries(person: str, now: int) -> list[tuple[str, tuple[object, ...]]]:
     """Return the queries that `eligibility_of` makes for most people, so that `Reader.fetch` can run them together."""
     key = name_key(person)
-    user_query = "users_called", (identity(person), key, FORMER_ADDRESS_PREFIX + key)
-    return [user_query, ("find_setting", (OTHER_ADDRESSES_PREFIX + identity(person),)), ("covered_by", (person, now))]
+    return [
+        ("users_called", (identity(person), key, FORMER_ADDRESS_PREFIX + key)),
+        ("find_setting", (OTHER_ADDRESSES_PREFIX + identity(person),)),
+        ("covered_by", (person, now)),
+    ]
 
 
 def other_addresses(query: Query, user: UserInfo) -> list[str]:
@@ -168,21 +168,27 @@ def eligibility_of(
     request_list = list(requests)
     rules = list(_readable_rules(request_list))
     user_by_name = {name: resolve_user(query, name) for name in dict.fromkeys((person, *others))}
-    # Each user's addresses are looked up several times below.
-    query = cache(query) if any(user_by_name.values()) else query
-    base = _eligibility_of_users(query, user_by_name, workflow)
-    user, key = user_by_name[person], base.key
-    people_keys = set(map(key, user_by_name))
-    starters = base.keys_meant_by({starter for rule in rules for starter in rule.starters}) if strict else set[str]()
-    no_self_approval = frozenset(
-        starter_key for starter_key in people_keys & starters if _has_other_approver(query, starter_key, workflow)
-    )
+    user = user_by_name[person]
+    if any(user_by_name.values()):
+        query = cache(query)  # Each user's addresses are looked up several times below.
+
+    # First get the facts about these people alone, whose addresses are needed to recognize them in the rules.
+    own_facts = _eligibility_of_users(query, user_by_name, workflow)
+    people_keys = set(map(own_facts.key, user_by_name))
+    no_self_approval: frozenset[str] = frozenset()
+    if strict:
+        starters = own_facts.keys_meant_by({starter for rule in rules for starter in rule.starters})
+        no_self_approval = frozenset(key for key in people_keys & starters if _has_other_approver(query, key, workflow))
+
+    # Then add the people on whose behalf they may answer. That is possible only if a request names its approvers.
     absent: list[str] = []
-    if any(request.approvers != "[]" for request in request_list):  # deputies matter only for named approvers
-        # The person may answer on behalf of others, so the facts about those people are needed too.
-        delegators = [handed.by for rule in rules for handed in rule.handed if key(handed.to) in people_keys]
-        absent = [] if user is None else [name for (name,) in query("covered_by", user.name, now)]
-        user_by_name |= {name: resolve_user(query, name) for name in {*delegators, *absent} - user_by_name.keys()}
+    if any(request.approvers != "[]" for request in request_list):
+        delegations = [delegation for rule in rules for delegation in rule.handed]
+        delegators = [delegation.by for delegation in delegations if own_facts.key(delegation.to) in people_keys]
+        if user is not None:
+            absent = [name for (name,) in query("covered_by", user.name, now)]  # those whose deputy the user is
+        for name in {*delegators, *absent} - user_by_name.keys():
+            user_by_name[name] = resolve_user(query, name)
     return _eligibility_of_users(query, user_by_name, workflow)._replace(
         deputy_for=frozenset(map(name_key, absent)),
         no_self_approval=no_self_approval,
@@ -200,21 +206,27 @@ def _eligibility_of_users(
     user_by_key = {name_key(user.name): user for user in user_by_name.values() if user is not None}
     if not user_by_key:
         return _NO_USERS
-    key_by_address = {
-        name_key(address): name for name, user in user_by_key.items() for address in names_of(query, user)
-    }
-    in_other_workflows = {
-        name for name, user in user_by_key.items() if workflow is not None and not user.sees(workflow)
-    }
-    denial_by_key = dict.fromkeys(in_other_workflows, DenialReason.OTHER_WORKFLOW)
-    denial_by_key |= {name: DenialReason.DISABLED for name, user in user_by_key.items() if user.disabled}
+    key_by_address = {name_key(address): key for key, user in user_by_key.items() for address in names_of(query, user)}
+    memberships: set[tuple[str, str]] = set()
+    unable: set[str] = set()
+    denial_by_key: dict[str, DenialReason] = {}
+    addresses: set[tuple[str, str]] = set()
+    for key, user in user_by_key.items():
+        memberships.update((key, group_key(group)) for group in user.groups)
+        addresses.update((address, key) for address in other_addresses(query, user))
+        if why_cannot_answer(user, workflow):
+            unable.add(key)
+        # A missing role is no denial: it does not keep a person with direct access to the database from answering.
+        if user.disabled:
+            denial_by_key[key] = DenialReason.DISABLED
+        elif workflow is not None and not user.sees(workflow):
+            denial_by_key[key] = DenialReason.OTHER_WORKFLOW
     return Eligibility(
-        memberships=frozenset((name, group_key(group)) for name, user in user_by_key.items() for group in user.groups),
-        disabled=frozenset(name for name, user in user_by_key.items() if why_cannot_answer(user, workflow)),
-        aliases=frozenset((address, name) for address, name in key_by_address.items() if address not in user_by_key),
-        other_addresses=frozenset(
-            (address, name) for name, user in user_by_key.items() for address in other_addresses(query, user)
-        ),
+        memberships=frozenset(memberships),
+        disabled=frozenset(unable),
+        # A user's name is no alias, even if it is also the address of another user.
+        aliases=frozenset((address, key) for address, key in key_by_address.items() if address not in user_by_key),
+        other_addresses=frozenset(addresses),
         denials=frozenset(denial_by_key.items()),
     )
 
@@ -258,7 +270,6 @@ def voter_slot_in(
     if not rows:
         return None
     request = RequestState._make(rows[0])
-    ((workflow,),) = query("workflow_of_run", request.run) or [(None,)]
-    return voter_slot_of(
-        request, person, eligibility_of(query, person, [request], now, strict=strict, workflow=workflow)
-    )
+    workflow = scalar(query("workflow_of_run", request.run))
+    eligibility = eligibility_of(query, person, [request], now, strict=strict, workflow=workflow)
+    return voter_slot_of(request, person, eligibility)

@@ -42,10 +42,12 @@ def check_large_values(rows: Callable[..., list[tuple[Any, ...]]]) -> Finding:
     `rows` returns the rows of a named query, given its name and arguments.
     """
     [(count, size)] = rows("count_values")
-    digest, damaged = "", list[str]()
+    damaged: list[str] = []
+    digest = ""  # The values are read in the order of their digests, each after the previous one.
     while next_rows := rows("next_value", digest):
         digest = scalar(next_rows)
-        hasher, part = sha256(), 0
+        hasher = sha256()
+        part = 0
         while part_rows := rows("value_part", digest, part):
             hasher.update(scalar(part_rows))
             part += 1

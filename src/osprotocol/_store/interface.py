@@ -52,7 +52,8 @@ class CommitBatch:
     def complete(self, transaction: Transaction, store: Store) -> None:
         """Take the changes of a committed transaction, and update the store's counters, cache and timer hint."""
         store.counters.count_commit()
-        self.changes, self.claimed = transaction.committed(), transaction.claimed_runs()
+        self.changes = transaction.committed()
+        self.claimed = transaction.claimed_runs()
         store.owned.apply_commit(self.changes)
         if transaction.step_limit_due_at is not None:
             store.work_hints.add_timer(transaction.step_limit_due_at)
@@ -65,7 +66,7 @@ class CommitBatch:
             failure: the error for the callers.
             cause: the exception that was caught, which may be `failure` itself.
         """
-        failure.__cause__ = cause if failure is not cause else failure.__cause__
+        failure.__cause__ = cause if failure is not cause else failure.__cause__  # An error must not cause itself.
         self.claims_in_doubt = [] if transaction is None else [state for state, _ in transaction.claimed]
         for operation in self.operations:
             operation.error = failure
@@ -76,7 +77,8 @@ class CommitBatch:
 
         The store splits a half again if that fails too. A batch of one operation is left as it is.
         """
-        if middle := len(self.operations) // 2:
+        if len(self.operations) > 1:
+            middle = len(self.operations) // 2
             self.merge(store.commit(self.operations[:middle]))
             self.merge(store.commit(self.operations[middle:]))
 
@@ -84,6 +86,7 @@ class CommitBatch:
         """Merge in the batch that was committed right after this one, so that both are reported together."""
         # The later batch's external changes come after this batch's own, so they cannot join `external_changes`.
         for changes in (later.external_changes, later.changes):
+            # The worker must begin a claimed run from its newest state, with all its events.
             for index, (state, events) in enumerate(self.claimed):
                 change = changes.get(state.key)
                 if change is not None:
@@ -91,9 +94,8 @@ class CommitBatch:
             merge_changes(self.changes, changes)
         # If the later batch could claim a run, the earlier claim on that run did not commit.
         claimed_keys = {state.key for state, _ in later.claimed}
-        self.claims_in_doubt = [
-            state for state in self.claims_in_doubt if state.key not in claimed_keys
-        ] + later.claims_in_doubt
+        still_in_doubt = [state for state in self.claims_in_doubt if state.key not in claimed_keys]
+        self.claims_in_doubt = still_in_doubt + later.claims_in_doubt
         self.claimed += later.claimed
 
 

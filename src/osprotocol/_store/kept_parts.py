@@ -11,7 +11,7 @@ limit. A *gap* is the segment that stands for deleted parts, so that readers kno
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from osprotocol._foundation import limits
 from osprotocol._store.operations import Grouped
@@ -63,7 +63,7 @@ def live_segment(
     number: int, event: int, chapter: int, position: str, name: str, attempt: int, data: str | None
 ) -> Segment:
     """Return the segment for a row of the table ``parts``, which has the output of steps that is not kept."""
-    count = max(1, len(decode(data or "[]")))
+    count = max(1, len(decode(data or "[]")))  # A marker takes one number too.
     return Segment(number, number + count - 1, event, chapter, position, name, attempt, data)
 
 
@@ -116,23 +116,11 @@ def _compact(transaction: Transaction, key: int) -> None:
 
     Each remaining part keeps its number and its event.
     """
-    rows = transaction.rows("kept_sizes", key)
-    # Begin as if a group were full, so that the first row to keep starts a new one.
-    excess_bytes, group_bytes = sum(size for _, size in rows) - limits.KEPT_STREAM_BYTES, MAX_ROW_BYTES
-    dropped: list[int] = []
-    groups: list[list[int]] = []
-    for number, size in rows:
-        if excess_bytes > 0:
-            dropped.append(number)
-            excess_bytes -= size
-        elif group_bytes + size > MAX_ROW_BYTES:
-            groups.append([number])
-            group_bytes = size
-        else:
-            groups[-1].append(number)
-            group_bytes += size
+    dropped, groups = _plan_compaction(transaction.rows("kept_sizes", key))
     # Each of these lists of row numbers becomes a single row.
-    replaced = [*filter(None, [dropped]), *(group for group in groups if len(group) > 1)]
+    replaced = [group for group in groups if len(group) > 1]
+    if dropped:
+        replaced.insert(0, dropped)
     texts_per_group = transaction.for_each(
         lambda item_transaction, group: item_transaction.rows("kept_parts_after", key, group[0] - 1, len(group)),
         replaced,
@@ -145,21 +133,45 @@ def _compact(transaction: Transaction, key: int) -> None:
         _insert(transaction, key, _merged(segments))
 
 
+def _plan_compaction(rows: Sequence[tuple[Any, ...]]) -> tuple[list[int], list[list[int]]]:
+    """Return the numbers of the rows to drop, and those of the other rows in groups that fit into one row each.
+
+    `rows` has the number and the size of each row, oldest first.
+    """
+    excess_bytes = sum(size for _, size in rows) - limits.KEPT_STREAM_BYTES
+    group_bytes = MAX_ROW_BYTES  # as if a group were full, so that the first row to keep starts a new one
+    dropped: list[int] = []
+    groups: list[list[int]] = []
+    for number, size in rows:
+        if excess_bytes > 0:
+            dropped.append(number)
+            excess_bytes -= size
+        elif group_bytes + size > MAX_ROW_BYTES:
+            groups.append([number])
+            group_bytes = size
+        else:
+            groups[-1].append(number)
+            group_bytes += size
+    return dropped, groups
+
+
 def _merged(segments: Iterable[Segment]) -> list[Segment]:
     """Return the segments with neighbors joined wherever they are consecutive parts of the same try and event."""
     merged: list[Segment] = []
     for segment in segments:
-        previous = merged[-1] if merged else segment
-        # Strip the brackets to join the JSON lists without parsing them. Nothing is left of a marker.
-        earlier_items, later_items = (previous.data or "")[1:-1], (segment.data or "")[1:-1]
-        # The comparison checks that the numbers are consecutive, and that all fields but the numbers and data are
-        # equal.
-        if (
-            earlier_items
-            and later_items
-            and previous._replace(first=previous.last + 1, last=segment.last, data=segment.data) == segment
-        ):
+        if merged and _continues(merged[-1], segment):
+            previous = merged[-1]
+            # Strip the brackets to join the JSON lists without parsing them.
+            earlier_items = (previous.data or "")[1:-1]
+            later_items = (segment.data or "")[1:-1]
             merged[-1] = previous._replace(last=segment.last, data=f"[{earlier_items},{later_items}]")
         else:
             merged.append(segment)
     return merged
+
+
+def _continues(previous: Segment, segment: Segment) -> bool:
+    """Return whether two segments have consecutive parts, and agree in all fields but their numbers and data."""
+    if not (previous.has_parts and segment.has_parts):
+        return False
+    return segment == previous._replace(first=previous.last + 1, last=segment.last, data=segment.data)

@@ -3,7 +3,8 @@
 A message is sent to a name and a *key*, such as an order number. A message for one particular run has that run's
 `RunState.key_root_id` as its key, which is a run id. A retry of failed work keeps the key of its *source* (the run
 that it was made from), and a fork gets its own. A message is stored with the id of the newest journal row at that time.
-Journal ids are global, and their order survives changes of the clock.
+Journal ids are global, and their order survives changes of the clock. A run and all its retries and forks share a
+`RunState.seed`, by which the queries find them. (`RunState.key` is unrelated: it is the number of a run's row.)
 
 A run's *scope* is the set of messages that it can receive: those sent since its work began. For a retry, a fork or a
 child, that is when the first run of the chain or the parent began. A fork can also receive the messages that were sent
@@ -64,7 +65,8 @@ class MessageScope(NamedTuple):
 
         The inherited keys apply only if the run waits for messages to itself.
         """
-        return (*(self.inherited if key == state.key_root_id else ()), BoundedKey(key, ALL_ROWS))
+        inherited = self.inherited if key == state.key_root_id else ()
+        return (*inherited, BoundedKey(key, ALL_ROWS))
 
     def to_stored(self) -> list[object]:
         """Return the scope as nested arrays, for the origin of a run."""
@@ -187,14 +189,14 @@ def erase_messages(transaction: Transaction, deleted: Collection[RunState]) -> N
     if not rows_by_key:
         return
     unreachable_keys = rows_by_key.keys() - _message_keys_of(transaction, _remaining_relatives(transaction, deleted))
-    is_shared_by_message = dict(row for key in unreachable_keys for row in rows_by_key[key])
+    is_shared_by_message = {message: is_shared for key in unreachable_keys for message, is_shared in rows_by_key[key]}
     deleted_keys = {state.key for state in deleted}
     consumed = set[int]()
     if any(is_shared_by_message.values()):
         transaction.prefetch("taken_by", ((key,) for key in deleted_keys))
         consumed = {message for key in deleted_keys for message, _ in transaction.rows("taken_by", key)}
     messages = sorted(
-        message for message in is_shared_by_message if not is_shared_by_message[message] or message in consumed
+        message for message, is_shared in is_shared_by_message.items() if not is_shared or message in consumed
     )
     if messages:
         transaction.execute_many("erase_message", [(message,) for message in messages])
@@ -227,12 +229,13 @@ def delete_old_messages(transaction: Transaction) -> Literal["none", "some", "st
         ``some`` if messages were deleted, ``none`` if there were none to delete, or ``stale`` if the watermark is too
         old to use. Only one caller gets ``stale``, and that caller must call `renew_watermark`.
     """
-    now, oldest = transaction.now, transaction.rows("oldest_message")
+    now = transaction.now
+    oldest = transaction.rows("oldest_message")  # when it was sent
     if not oldest or scalar(oldest) >= now - MIN_RETENTION_US:
         return "none"
     stored = transaction.rows("find_setting", _WATERMARK_SETTING)
     watermark, computed_at = decode(scalar(stored)) if stored else (0, 0)
-    if abs(now - computed_at) >= _RECHECK_US:
+    if abs(now - computed_at) >= _RECHECK_US:  # The clock may also have been set back.
         # A fresh watermark of 0 deletes nothing, and keeps other callers from computing it at the same time.
         transaction.execute("put_setting", _WATERMARK_SETTING, encode([0, now]))
         return "stale"

@@ -9,6 +9,10 @@ cannot miss each other. A *shared* message is for any run that waits for its key
 A *call* is a message to one run whose sender waits for an answer, which is stored in the message's row. A *repetition*
 is a message with the same topic and id as an earlier one, and is ignored.
 
+`message_scope.py` decides which stored messages a run can receive. A *journal id* is the global number of a row of the
+journal, and orders messages and runs without a clock. `Transaction.keep_staged` makes the changes so far survive an
+error later in the same operation.
+
 Here, a parameter `key` is a run's key, `by` is the sender's name, and `actor` is the person for whom a server acts, if
 any. A message holds its large values under its negated number, which sets it apart from a run.
 """
@@ -70,23 +74,24 @@ def _lock_and_number(transaction: Transaction, topic: str) -> int:
 
 def _store_and_deliver(transaction: Transaction, number: int, message: Message, by: str, actor: Acting | None) -> int:
     """Store and deliver a new message, and return how many runs received it. Its topic must be locked."""
-    topic, now = topic_of(message.name, message.key), transaction.now
+    topic = topic_of(message.name, message.key)
+    now = transaction.now
     ids = (None, None) if message.id is None else _sent_as_values(message)
     transaction.execute("add_message", number, *ids, topic, message.value, by, now, int(message.is_shared))
     use_value(transaction, -number, message.value)
     detail = {"name": message.name, "key": message.key}
     transaction.audit("message.send", actor, None, detail, by=by)
     transaction.keep_staged()  # if one delivery fails, the message stays for the others
-    # A run receives a message only once, even if several of its branches wait for the topic.
+    # A run receives a message only once, even if several of its branches wait for the topic. The waits are reversed
+    # so that the oldest is assigned last.
     oldest_wait_by_run = {
         request.run: request for request in reversed(transaction.waits_for(topic)) if not _has_expired(request, now)
     }
-    return sum(
-        transaction.for_each(
-            lambda item_transaction, wait: _deliver(item_transaction, wait, number, message.value, by),
-            [*oldest_wait_by_run.values()],
-        )
+    were_accepted = transaction.for_each(
+        lambda item_transaction, wait: _deliver(item_transaction, wait, number, message.value, by),
+        list(oldest_wait_by_run.values()),
     )
+    return sum(were_accepted)
 
 
 class _Topic(NamedTuple):
@@ -142,7 +147,7 @@ def send_to(transaction: Transaction, key: int, message: Message, by: str, actor
     if not received and (format := format_of(expand_placeholder(message.value))) > state.format:
         # The message stays stored. Keep older workers from the run, since they would pick it up without knowing its
         # format.
-        transaction.apply(key, c.RequireFormat(None, format))
+        transaction.apply(key, c.RequireFormat(epoch=None, format=format))
     return received
 
 
@@ -160,7 +165,7 @@ def send_call(
     transaction.expect_read("sent_call", *_sent_as_values(call), topic)
     new_number = _lock_and_number(transaction, topic)
     for number, _, journal_id in transaction.rows("sent_call", *_sent_as_values(call), topic):
-        if journal_id >= 0:
+        if journal_id >= 0:  # Erasing a message makes its journal id negative.
             return number, False
         # This call was erased, but release 0.3.0 kept its id when it deleted an earlier run with the same run id. Free
         # the id.
@@ -180,7 +185,10 @@ def find_call(reader: Reader, state: RunState, call: Message) -> tuple[int | Non
     """Return the number of a call and the JSON of its answer. Each is None if it is not stored."""
     call = _addressed(call, state)
     rows = reader.query("sent_call", *_sent_as_values(call), topic_of(call.name, call.key))
-    return next(((number, answer) for number, answer, _ in rows), (None, None))
+    if not rows:
+        return None, None
+    number, answer, _ = rows[0]
+    return number, answer
 
 
 def answer_call(transaction: Transaction, key: int, name: str, number: int, answer: str) -> None:
@@ -257,7 +265,7 @@ def _put_back(transaction: Transaction, key: int, position: str | None) -> list[
     """
     if taken := transaction.rows("taken_at", key, position):
         transaction.execute("return_messages", key, position)
-    return [topic and _Topic.parse(topic).name for _, topic in taken]
+    return [None if topic is None else _Topic.parse(topic).name for _, topic in taken]
 
 
 def stop_waiting(transaction: Transaction, key: int, command: c.Withdraw) -> bool:
@@ -357,27 +365,26 @@ def _count_unread(transaction: Transaction, state: RunState) -> Counter[str]:
 def _unread_queries(transaction: Transaction, state: RunState) -> Iterator[tuple[tuple[object, ...], set[str] | None]]:
     """Yield the arguments of each ``count_unread`` query for a run, with the topics that count; None if all do."""
     transaction.expect_read("topics_of_run", state.key)
-    scope, own_key = scope_of(transaction, state), state.key_root_id
+    scope = scope_of(transaction, state)
+    own_key = state.key_root_id
     awaited_topics = {topic for (topic,) in transaction.rows("topics_of_run", state.key)}
     for awaited_key in {own_key, *(_Topic.parse(topic).key for topic in awaited_topics)}:
         for key, until in scope.keys(state, awaited_key):
             # A topic is stored as ["name","key"], and the query matches the text from the comma on.
-            yield (
-                (f",{encode(key)}]", scope.since, until, state.key),
-                None if awaited_key == own_key else awaited_topics,
-            )
+            topic_suffix = f",{encode(key)}]"
+            counted_topics = None if awaited_key == own_key else awaited_topics
+            yield (topic_suffix, scope.since, until, state.key), counted_topics
 
 
 def _deliver_next(transaction: Transaction, state: RunState, request: RequestState, after: int = 0) -> None:
     """Deliver to a wait the oldest valid message that its run has not consumed, of those numbered above `after`."""
     name, awaited_key = decode(request.topic)
     # Messages after one that the run has consumed are in its scope, so only a retry or fork needs to read the scope.
-    scope = MessageScope(0) if after and state.origin is None else scope_of(transaction, state)
+    scope = MessageScope(since=0) if after and state.origin is None else scope_of(transaction, state)
     for key, until in scope.keys(state, awaited_key):
-        search_bounds = topic_of(name, key), scope.since, until
-        while rows := transaction.rows(
-            "next_message", *search_bounds, state.key, state.event - _MAX_ARRIVAL_EVENTS, after
-        ):
+        topic = topic_of(name, key)
+        min_event = state.event - _MAX_ARRIVAL_EVENTS
+        while rows := transaction.rows("next_message", topic, scope.since, until, state.key, min_event, after):
             message, value, by, at, preceding_event = rows[0]
             arrival = c.Arrival(at, after_event=preceding_event or 0)
             # An invalid message is marked as consumed, and the search continues. Any other failure ends the search.
@@ -426,7 +433,8 @@ def _schema_problems(request: RequestState, value: str) -> tuple[tuple[str, str]
 def _skip_message(transaction: Transaction, request: RequestState, message: int, problem: str) -> None:
     """Mark an invalid message as consumed, and report why: to the caller for a call, and otherwise in the run's log."""
     transaction.execute("take_message", request.run, message, None)
-    if (name := request.prompt.removesuffix(calls.SUFFIX)) != request.prompt:
+    if request.prompt.endswith(calls.SUFFIX):  # The prompt of a wait is the name of its message.
+        name = request.prompt.removesuffix(calls.SUFFIX)
         answer = calls.answer_text(message, "invalid", encode(problem))
         transaction.apply(request.run, c.Note(calls.ANSWERED, answer, name=name))
         transaction.keep_staged()

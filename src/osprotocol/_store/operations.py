@@ -108,9 +108,22 @@ def run_grouped(transaction: Transaction, operations: Iterable[Operation]) -> No
     for operation in operations:
         if type(operation.result) is Grouped:
             groups.setdefault(operation.result.function, []).append(operation)
-    for function, group in groups.items() if groups else ():
-        call = FunctionOperation(lambda transaction: function(transaction, [each.result.item for each in group]))  # noqa: B023 - called now
-        run_operation(transaction, call)
-        # If the function itself has raised, every operation of the group gets that error.
-        for member, outcome in zip(group, call.result or [call.error] * len(group), strict=True):
-            member.result, member.error = (None, outcome) if isinstance(outcome, Exception) else (outcome, None)
+    if groups:  # Most batches have none.
+        for function, group in groups.items():
+            _run_group(transaction, function, group)
+
+
+def _run_group(transaction: Transaction, function: Callable[..., Any], group: list[Operation]) -> None:
+    """Call a `Grouped.function` with the items of the operations in `group`, and give each operation its outcome."""
+    items = [member.result.item for member in group]
+    call = FunctionOperation(lambda transaction: function(transaction, items))
+    run_operation(transaction, call)
+    # If the function itself has raised, every operation of the group gets that error.
+    outcomes = call.result or [call.error] * len(group)
+    for member, outcome in zip(group, outcomes, strict=True):
+        if isinstance(outcome, Exception):
+            member.result = None
+            member.error = outcome
+        else:
+            member.result = outcome
+            member.error = None

@@ -110,7 +110,8 @@ def store_pause(
     transaction.lock("pauses")
     transaction.check_reply_key(actor)
     pauses = Pauses(scalar(transaction.rows("pauses")))
-    if ((kind, name) in pauses) == paused:
+    was_paused = (kind, name) in pauses
+    if was_paused == paused:
         return False
     if paused:
         pauses[kind, name] = Pause(kind, name, transaction.now, by, reason)

@@ -38,6 +38,8 @@ class PreviewTransaction(Transaction):
 
     Each command is therefore decided on the stored state, and does not see earlier commands. Any read may raise
     `OverBudgetError`, and any SQL write raises `AssertionError`.
+
+    Only `runs_read`, `use_state` and `prefetch_for_retry` are new; the other methods override those of `Transaction`.
     """
 
     is_dry_run = True

@@ -34,18 +34,26 @@ def read_state(reader: Reader, key: int) -> bytes:
 
     The type metadata of the values, which also marks their secrets, is combined into that of the object.
     """
-    fields, notes, secrets = [], {}, {}
+    fields = []
+    notes_by_name = {}
+    secrets_by_name = {}
     events = [
         (published, large_value_in(published.value or ""))
         for published in reader.durable(published_events(reader.query, key))
     ]
     reader.prefetch("value_parts", ((large.digest,) for _, large in events if large))
     for event, large in events:
-        text = str(value_in(event.value or "", "value")) if large is None else reader.large_value(large.digest).decode()
+        if large is None:
+            text = str(value_in(event.value or "", "value"))
+        else:
+            text = reader.large_value(large.digest).decode()
         # Stored JSON is spliced in as text, without decoding it.
         fields.append(f"{encode(event.name)}:{without_metadata(text)}")
         if value_notes := notes_in(text):
             # The marks of secrets move out of each value's notes, into one tree for the whole object.
-            notes[event.name], secrets[event.name] = value_notes, value_notes.pop(SECRETS, {})
-    metadata = metadata_for({"fields": notes, SECRETS: {"properties": secrets}}) if notes else ""
-    return f"{{{','.join(fields)}}}{metadata}".encode()
+            secrets_by_name[event.name] = value_notes.pop(SECRETS, {})
+            notes_by_name[event.name] = value_notes
+    metadata = ""
+    if notes_by_name:
+        metadata = metadata_for({"fields": notes_by_name, SECRETS: {"properties": secrets_by_name}})
+    return ("{" + ",".join(fields) + "}" + metadata).encode()

@@ -19,6 +19,21 @@ from osprotocol._lifecycle.state import DELETE_EVERY_US, MUTABLE_COLUMNS, REQUES
 
 ALL_ROWS = 2**63 - 1
 """The largest 64-bit integer, as a LIMIT or an upper bound that excludes nothing."""
+_SHARED_FILES = (
+    "queries.sql",
+    "limits.sql",
+    "people.sql",
+    "outboxes.sql",
+    "health.sql",
+    "new_code.sql",
+    "timeouts.sql",
+    "outlines.sql",
+    "parts.sql",
+    "step_limits.sql",
+    "step_health.sql",
+    "checkpoints.sql",
+)
+"""The files in ``_store/sql``. A new file must be listed here."""
 DEATHS = "deaths & 1023"
 """SQL for the count in the column ``deaths``. On PostgreSQL, the column's other bits hide a run from old workers: see
 version_8.sql."""
@@ -35,6 +50,7 @@ _IS_KEPT = "/* indexed */ (keep_us IS NOT NULL) AND ended_at IS NOT NULL AND end
 """Whether a run has ended and has a retention period (``keep=``). `_postgres/queries.py` searches for the text
 ``keep_us > 0``."""
 _IS_READY = "{place} IS NOT NULL"
+"""Whether a worker may claim a run. ``{place}`` is the column ``ready_at``, as the store's index spells it."""
 _IS_READY_CHILD = f"{_IS_READY} AND parent IS NOT NULL"
 _READY_SINCE = "CASE WHEN ready_at = created_at - head_start - 1 THEN updated_at ELSE ready_at + head_start END"
 """SQL for when a run became ready. ``ready_at`` is only a sort key: it is lowered by ``head_start``, and an answered
@@ -167,24 +183,27 @@ def load_queries(
         "{schedules_values}": ", ".join("?" * len(Schedule._fields)),
         "{schedules_taken}": ", ".join(f"{column} = excluded.{column}" for column in Schedule._fields[1:]),
     }
-    queries = read_queries("_store", "queries.sql") | read_queries("_store", "limits.sql")
-    queries |= read_queries("_store", "people.sql") | read_queries("_store", "outboxes.sql")
-    queries |= read_queries("_store", "health.sql") | read_queries("_store", "new_code.sql")
-    queries |= read_queries("_store", "timeouts.sql") | read_queries("_store", "outlines.sql")
-    queries |= read_queries("_store", "parts.sql") | read_queries("_store", "step_limits.sql")
-    queries |= read_queries("_store", "step_health.sql") | read_queries("_store", "checkpoints.sql")
+    queries: dict[str, str] = {}
+    for file_name in _SHARED_FILES:
+        queries |= read_queries("_store", file_name)
     queries |= read_queries(package, "queries.sql")
-    # These two entries are fragments, from which the searches for ready runs are assembled.
-    lanes_sql, selected_sql = queries.pop("with_ready_lanes"), queries.pop("and_is_selected")
-    ready = queries["ready_runs"].replace("{with_ready_lanes}", lanes_sql)
-    in_turn = queries["ready_in_turn"].replace("{with_ready_lanes}", lanes_sql)
-    queries["ready_in_turn"] = in_turn.replace("{is_ready}", _IS_READY)
-    for name, is_ready, selection_filter in (
-        ("ready_runs", _IS_READY, ""),
-        ("ready_children", _IS_READY_CHILD, selected_sql),
-    ):
-        queries[name] = ready.replace("{is_ready}", is_ready).replace("{and_is_selected}", selection_filter)
+    _assemble_ready_searches(queries)
     # This comes last, because the fragments above contain placeholders too.
     for placeholder, sql in sql_by_placeholder.items():
         queries = {name: query.replace(placeholder, sql) for name, query in queries.items()}
     return queries
+
+
+def _assemble_ready_searches(queries: dict[str, str]) -> None:
+    """Complete the three searches for ready runs, in place, and remove the two entries that are only fragments of them.
+
+    The text of ``ready_runs`` is also the template of ``ready_children``.
+    """
+    lanes_sql = queries.pop("with_ready_lanes")
+    selected_sql = queries.pop("and_is_selected")
+    template = queries["ready_runs"].replace("{with_ready_lanes}", lanes_sql)
+    in_turn = queries["ready_in_turn"].replace("{with_ready_lanes}", lanes_sql)
+    queries["ready_in_turn"] = in_turn.replace("{is_ready}", _IS_READY)
+    queries["ready_runs"] = template.replace("{is_ready}", _IS_READY).replace("{and_is_selected}", "")
+    children = template.replace("{is_ready}", _IS_READY_CHILD)
+    queries["ready_children"] = children.replace("{and_is_selected}", selected_sql)

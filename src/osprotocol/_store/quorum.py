@@ -115,8 +115,9 @@ class Roster:
             responses=encode([{"by": editor, "onBehalfOf": slot.name, "approved": True}])
         )
         # If the editor or a named approver has no account, people without one count as possible approvers.
-        only_users = all(map(self.user, (editor, *_people_in(with_escalation_approvers(request)))))
-        return not self._count_possible_answers(after_edit, workflow, 1, only_users=only_users)
+        people = (editor, *_people_in(with_escalation_approvers(request)))
+        only_users = all(self.user(name) is not None for name in people)
+        return self._count_possible_answers(after_edit, workflow, enough=1, only_users=only_users) == 0
 
     def _count_possible_answers(self, request: RequestState, workflow: str, enough: int, *, only_users: bool) -> int:
         """Return how many more answers a request can get, now or after its escalation.
@@ -127,24 +128,32 @@ class Roster:
         if request.approvers == "[]" and not only_users:
             return enough
         request = with_escalation_approvers(request)
-        people, slots = set[str](), set[str]()
+        seen_people: set[str] = set()
+        slot_keys: set[str] = set()
         for name in self._candidates(request):
             user = self.user(name)
             person = name_key(name if user is None else user.name)
-            if person in people or (only_users and (user is None or why_cannot_answer(user, workflow))):
+            if person in seen_people:
                 continue
-            people.add(person)
+            if only_users and (user is None or why_cannot_answer(user, workflow)):
+                continue
+            seen_people.add(person)
             slot = self.slot(request, workflow, name)
             if isinstance(slot, VoterSlot):
-                owner = self.user(slot.name)
-                is_reassigned = any(
-                    handover.reassigned and handover.by == slot.name for handover in parse_rules(request.rules).handed
-                )
-                # All names of one user share a slot, except that a reassigned name has a slot of its own.
-                slots.add(identity(slot.name) if is_reassigned or owner is None else name_key(owner.name))
-            if len(slots) >= enough:
+                slot_keys.add(self._slot_key(request, slot))
+            if len(slot_keys) >= enough:
                 break
-        return len(slots)
+        return len(slot_keys)
+
+    def _slot_key(self, request: RequestState, slot: VoterSlot) -> str:
+        """Return a key that is equal for slots that give only one answer between them.
+
+        All names of one user share a slot, except that a reassigned name has a slot of its own.
+        """
+        owner = self.user(slot.name)
+        delegations = parse_rules(request.rules).handed
+        is_reassigned = any(delegation.reassigned and delegation.by == slot.name for delegation in delegations)
+        return identity(slot.name) if is_reassigned or owner is None else name_key(owner.name)
 
     def _candidates(self, request: RequestState) -> Iterator[str]:
         """Yield everyone who may have a voter slot, possibly more than once, with the cheapest to find first.
@@ -153,16 +162,18 @@ class Roster:
         """
         approvers: list[str] = decode(request.approvers)
         yield from _people_in(request)
-        yield from (handover.to for handover in parse_rules(request.rules).handed)
+        yield from (delegation.to for delegation in parse_rules(request.rules).handed)
+        # The query "some_members" takes a LIKE pattern, and usually finds enough people, so that the caller stops.
+        # Reading all users after that is slow, but only that finds every spelling of a group.
+        if not approvers:  # Anyone may answer.
+            yield from (name for (name,) in self._query("some_members", "%"))
+            yield from (user.name for user in self._all_users)
+            return
         groups = {group_key(name) for name in approvers if is_group(name)}
-        # This quick search usually finds enough members, and the caller then stops. Reading all users below is slow,
-        # but only that finds every spelling of a group.
-        for pattern in sorted(f"%{encode(group)}%" for group in groups) if approvers else ("%",):
+        for pattern in sorted(f"%{encode(group)}%" for group in groups):
             yield from (name for (name,) in self._query("some_members", pattern))
-        if groups or not approvers:
-            yield from (
-                user.name for user in self._all_users if not approvers or groups & set(map(group_key, user.groups))
-            )
+        if groups:
+            yield from (user.name for user in self._all_users if not groups.isdisjoint(map(group_key, user.groups)))
 
     @cached_property
     def _all_users(self) -> list[UserInfo]:
@@ -179,7 +190,8 @@ class Roster:
     def problems(self, request: RequestState, workflow: str) -> list[ApproverProblem]:
         """Return the problems of an open approval or input. If there are no users, any name counts as a person."""
         shortage = self.shortage(request, workflow)
-        return [*([shortage] if shortage else []), *self.useless_guards(request)]
+        guard_problems = self.useless_guards(request)
+        return guard_problems if shortage is None else [shortage, *guard_problems]
 
     @reads_stored
     def useless_guards(self, request: RequestState) -> list[ApproverProblem]:
@@ -187,16 +199,17 @@ class Roster:
 
         ``four_eyes`` also has no effect if a program started the run. Without any users, nothing is reported.
         """
-        rules, problems = parse_rules(request.rules), list[ApproverProblem]()
-        if not (rules.four_eyes or rules.not_by) or not self._query("any_user", "%"):
-            return problems
+        rules = parse_rules(request.rules)
+        has_guard = rules.four_eyes or rules.not_by
+        if not has_guard or not self._query("any_user", "%"):
+            return []
         approver_keys = set(map(name_key, decode(with_escalation_approvers(request).approvers)))
-        unknown = [name for name in (*rules.starters, *rules.not_by) if name_key(name) not in approver_keys]
         unknown = [
             name
-            for name in unknown
-            if not (self.user(name) or self._query("find_setting", FORMER_ADDRESS_PREFIX + name_key(name)))
+            for name in (*rules.starters, *rules.not_by)
+            if name_key(name) not in approver_keys and not self._is_or_was_user(name)
         ]
+        problems: list[ApproverProblem] = []
         if rules.four_eyes and set(rules.starters) <= set(unknown):
             starters = f"{', '.join(rules.starters)} (not a user)" if rules.starters else "a program"
             text = f"four_eyes excludes no user: the run was started by {starters}"
@@ -209,13 +222,16 @@ class Roster:
             problems.append(ApproverProblem("not_by", f"{text}; check the names"))
         return problems
 
+    def _is_or_was_user(self, name: str) -> bool:
+        """Return whether a name belongs to a user, or is a former address of an account."""
+        return bool(self.user(name) or self._query("find_setting", FORMER_ADDRESS_PREFIX + name_key(name)))
+
     def unable_approvers(self, request: RequestState, workflow: str) -> dict[str, str]:
         """Return why each user cannot answer, by name, for the named users whose answer the request still awaits."""
         reason_by_name = {}
-        for name in (
-            *_people_in(request),
-            *(handover.to for handover in parse_rules(request.rules).handed if handover.reassigned),
-        ):
+        named = _people_in(request)
+        reassigned_to = [delegation.to for delegation in parse_rules(request.rules).handed if delegation.reassigned]
+        for name in (*named, *reassigned_to):
             user = self.user(name)
             reason = None if user is None else why_cannot_answer(user, workflow)
             if reason is not None and self.voter_slot_waiting_for(request, name) is not None:
@@ -228,24 +244,24 @@ class Roster:
 
         If any user has the role ``approver``, only users count.
         """
-        missing, noun = _missing_answers(request), "approval" if request.kind == "approval" else "answer"
+        missing = _missing_answers(request)
         able_count = self._count_possible_answers(request, workflow, missing, only_users=self._has_approvers)
         if able_count >= missing:
             return None
-        people = "nobody" if not able_count else "only 1 person" if able_count == 1 else f"only {able_count} people"
         reasons = "; ".join(islice(self._shortage_reasons(with_escalation_approvers(request), workflow), _MAX_REASONS))
-        more = "" if request.responses == "[]" else " more"
-        text = f"it needs {missing}{more} {noun}{'s' * (missing > 1)}, but {people} can give one"
+        text = _describe_shortage(request, missing, able_count)
         # Count again with the people who have no account, to see whether the request is really stuck.
         is_certain = self._count_possible_answers(request, workflow, missing, only_users=False) < missing
         return ApproverProblem("quorum" if is_certain else "accounts", f"{text} ({reasons})" if reasons else text)
 
     def _shortage_reasons(self, request: RequestState, workflow: str) -> Iterator[str]:
         """Yield phrases that explain a shortage, such as "ann is disabled" or "@finance has no members"."""
-        unable, first_name_by_person = self.unable_approvers(request, workflow), dict[str, str]()
-        yield from (f"{name} {reason}" for name, reason in unable.items())
+        for name, reason in self.unable_approvers(request, workflow).items():
+            yield f"{name} {reason}"
+        first_name_by_person: dict[str, str] = {}
         for name in _people_in(request):
-            user, slot = self.user(name), self.slot(request, workflow, name)
+            user = self.user(name)
+            slot = self.slot(request, workflow, name)
             first_name = first_name_by_person.setdefault(name_key(name if user is None else user.name), name)
             if identity(first_name) != identity(name):
                 yield f"{first_name} and {name} are one person"
@@ -253,23 +269,43 @@ class Roster:
                 yield f"{name} is excluded"
             elif user is None and isinstance(slot, VoterSlot) and self._has_approvers and not is_group(name):
                 yield f"{name} is not a user"
-        # In requests of the first release, which had no groups, a name with "@" is a person.
-        for group in filter(is_group, decode(request.approvers) if request.at_sign != "person" else ()):
-            members = [member for member in self._all_users if group_key(group) in map(group_key, member.groups)]
-            yield f"{group} has {len(members) or 'no'} member{'s' * (len(members) != 1)}"
-            for member in members:
-                slot = self.slot(request, workflow, member.name)
-                if slot is not DenialReason.ANSWERED and (reason := why_cannot_answer(member, workflow)):
-                    yield f"{member.name} {reason}"
-                elif slot in (DenialReason.NOT_BY, DenialReason.FOUR_EYES, DenialReason.OWN_RUN):
-                    yield f"{member.name} is excluded"
+        if request.at_sign != "person":  # In requests of release 0.1, which had no groups, a name with "@" is a person.
+            for group in filter(is_group, decode(request.approvers)):
+                yield from self._shortage_reasons_in_group(request, workflow, group)
+
+    def _shortage_reasons_in_group(self, request: RequestState, workflow: str, group: str) -> Iterator[str]:
+        """Yield a phrase with the size of a group of approvers, and then one for each member who cannot answer."""
+        members = [member for member in self._all_users if group_key(group) in map(group_key, member.groups)]
+        noun = "member" if len(members) == 1 else "members"
+        yield f"{group} has {len(members) or 'no'} {noun}"
+        for member in members:
+            slot = self.slot(request, workflow, member.name)
+            if slot is not DenialReason.ANSWERED and (reason := why_cannot_answer(member, workflow)):
+                yield f"{member.name} {reason}"
+            elif slot in (DenialReason.NOT_BY, DenialReason.FOUR_EYES, DenialReason.OWN_RUN):
+                yield f"{member.name} is excluded"
+
+
+def _describe_shortage(request: RequestState, missing: int, able_count: int) -> str:
+    """Return a clause such as "it needs 2 more approvals, but only 1 person can give one"."""
+    noun = "approval" if request.kind == "approval" else "answer"
+    if missing > 1:
+        noun += "s"
+    more = "" if request.responses == "[]" else " more"
+    if able_count == 0:
+        people = "nobody"
+    elif able_count == 1:
+        people = "only 1 person"
+    else:
+        people = f"only {able_count} people"
+    return f"it needs {missing}{more} {noun}, but {people} can give one"
 
 
 def _missing_answers(request: RequestState) -> int:
     """Return how many more approvals or answers an open request needs, which is at least one."""
-    return max(
-        1, required_approvals_of(request) - sum(bool(response["approved"]) for response in decode(request.responses))
-    )
+    required = required_approvals_of(request)
+    approvals = sum(1 for response in decode(request.responses) if response["approved"])
+    return max(1, required - approvals)
 
 
 def _people_in(request: RequestState) -> list[str]:
@@ -283,7 +319,8 @@ def with_eligibility(
     """Return the command with the facts about the people that it names, as of this commit.
 
     `decide` does no I/O, and facts that a caller supplied could be out of date, so they are read in the transaction.
-    `actor` is the person for whom a server acts; None for a caller that has opened the database directly.
+    `actor` is the person for whom a server acts; None for a caller that has opened the database directly. Its
+    `strict` is as in `Roster`.
 
     Raises:
         UserNotFoundError, InvalidOptionError: the command passes a request on to a person who could not answer it.

@@ -30,6 +30,9 @@ Need = tuple[str, tuple[Any, ...]]
 T = TypeVar("T")
 K = TypeVar("K")
 
+_MAX_SHARED_ROUNDS = 20
+"""How often `Reader.read_all` starts a read again, before it lets the read finish alone."""
+
 
 class Unfetched(BaseException):
     """Interrupts a shared read that needs rows which have not been fetched yet.
@@ -102,10 +105,12 @@ class Reader(ABC):
             The results by the index of their item. An item is missing if it did not finish within `rounds` calls, or if
             its read cannot be shared.
         """
-        results, was_shared = dict[int, T](), self.is_shared
+        results: dict[int, T] = {}
+        was_shared = self.is_shared
         for rounds_left in reversed(range(rounds)):
             needs: list[Need] = []
-            for index in [candidate for candidate in range(len(items)) if candidate not in results]:
+            unfinished = [index for index in range(len(items)) if index not in results]
+            for index in unfinished:
                 # A single item has nobody to share with, unless this call is itself part of a shared read.
                 self.is_shared = was_shared or len(items) > 1
                 try:
@@ -121,7 +126,7 @@ class Reader(ABC):
 
     def read_all(self, read: Callable[[K], T], items: Sequence[K]) -> list[T]:
         """Return the result of `read` for each item. The calls share round trips, as in `read_together`."""
-        results = self.read_together(read, items, rounds=20)
+        results = self.read_together(read, items, rounds=_MAX_SHARED_ROUNDS)
         return [results[index] if index in results else read(item) for index, item in enumerate(items)]
 
     def state_of_row(self, row: tuple[Any, ...]) -> RunState:
@@ -167,7 +172,8 @@ class Reader(ABC):
         """
         for row in self.rows("ended_among", (encode(run_ids),)):
             # The run's columns are followed by those of its final event, which are NULL if it has none.
-            state, event_columns = run_of_row(row[: len(RUN_COLUMNS)]), row[len(RUN_COLUMNS) :]
+            state = run_of_row(row[: len(RUN_COLUMNS)])
+            event_columns = row[len(RUN_COLUMNS) :]
             number, *_ = event_columns
             event_row = None if number is None else event_columns
             result = _result_in(state, event_row) if state.status is RunStatus.COMPLETED else None
@@ -230,7 +236,8 @@ def last_successor(find: Callable[[str], RunState | None], run_id: str) -> RunSt
 
     A run without a successor is returned itself. None means that the run does not exist.
     """
-    newest, following = None, find(run_id)
+    newest = None
+    following = find(run_id)
     while following is not None:
         newest = following
         following = find(newest.successor) if newest.successor else None

@@ -147,16 +147,26 @@ class ReaderPool:
         self._threads.submit(lambda: self._read(query, future), lambda outcome: self._resolve(future, outcome))
 
     def _start_batch(self) -> None:
-        """Run all waiting reads on one thread and in one snapshot, unless too many batches are running."""
+        """Run all waiting reads on one thread and in one snapshot, unless too many batches are running.
+
+        On the thread, `read` calls `read_one` for each read, which leaves its outcome in `outcomes`. On the event loop,
+        `settle` then passes the outcomes on, and removes those reads from `batch`. It is called a second time if some
+        reads have to wait for a standby (see `Reader.require_durable`).
+        """
         if self._is_closed or not self._waiting or len(self._batches) == _MAX_BATCHES:
             return
-        batch, self._waiting, loop = self._waiting, {}, asyncio.get_running_loop()
+        loop = asyncio.get_running_loop()
+        batch = self._waiting
+        self._waiting = {}
         outcomes: dict[asyncio.Future[Any], _ReadOutcome] = {}
+        needing_standby: set[asyncio.Future[Any]] = set()
         # The token stands for the whole batch in `_read`. It never completes, so the batch is never aborted.
-        needing_standby, token = set[object](), loop.create_future()
+        token = loop.create_future()
         self._batches.add(token)
 
         def read_one(reader: Reader, future: asyncio.Future[Any]) -> None:
+            if future.done():  # Nothing awaits this read any more.
+                return
             query, needs = batch[future]
             # Reset the flag, to find out whether this particular read calls `require_durable`.
             reader.needs_standby_wait = False
@@ -170,17 +180,17 @@ class ReaderPool:
 
         def read(reader: Reader) -> None:
             with suppress(OSProtocolError):  # the unfinished reads run alone, so that each gets its own error
-                reader.read_together(
-                    lambda waiting: None if waiting.done() else read_one(reader, waiting), list(batch), _MAX_ROUND_TRIPS
-                )
+                reader.read_together(lambda future: read_one(reader, future), list(batch), _MAX_ROUND_TRIPS)
             reader.needs_standby_wait = bool(needing_standby)
             if needing_standby:  # the snapshot's end may wait for a standby, so answer the other reads before that
-                loop.call_soon_threadsafe(
-                    settle, [waiting for waiting in batch if waiting not in needing_standby], None
-                )
+                other_reads = [future for future in batch if future not in needing_standby]
+                loop.call_soon_threadsafe(settle, other_reads, None)
 
         def settle(futures: list[asyncio.Future[Any]], error: Exception | None) -> None:
-            """Resolve the finished reads among `futures`, and restart the others alone. Runs on the event loop."""
+            """Resolve the finished reads among `futures`, and restart the others alone. Runs on the event loop.
+
+            `error` is a failure of the snapshot itself, which replaces the outcome of each finished read.
+            """
             for future in futures:
                 query = batch.pop(future).query
                 if future in outcomes:
@@ -194,7 +204,8 @@ class ReaderPool:
 
     def _read(self, query: Callable[[Reader], T], future: asyncio.Future[T]) -> _ReadOutcome:
         """Run a read in a snapshot, on the calling thread. On SQLite, the read is aborted once `future` is done."""
-        self._thread_local.future, reader = future, None
+        self._thread_local.future = future
+        reader = None
         try:
             reader = self._take_reader()
             if future.done():

@@ -12,7 +12,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, NotRequired, TypedDict
 
 from osprotocol._foundation.clock import to_iso
 from osprotocol._lifecycle import commands as c
@@ -20,13 +20,7 @@ from osprotocol._lifecycle.close_request import DECIDED_BY_PEOPLE
 from osprotocol._lifecycle.edits import shown_digest
 from osprotocol._lifecycle.formats import STEP_LIMITS
 from osprotocol._lifecycle.holds import RESTORED, attention_for
-from osprotocol._lifecycle.notices import (
-    LIKE_RESTORED,
-    LIKE_VETO,
-    PLAIN_VETO,
-    parse_notice,
-    restore_warning,
-)
+from osprotocol._lifecycle.notices import LIKE_RESTORED, LIKE_VETO, PLAIN_VETO, parse_notice, restore_warning
 from osprotocol._lifecycle.schedules import tick_of
 from osprotocol._lifecycle.state import RunState
 from osprotocol._store.queries import scalar
@@ -44,18 +38,31 @@ _DISABLED_REASON = "this database is a restored backup"
 _BATCH_SIZE = 500
 """How many runs one transaction checks and holds."""
 
-RestorePeriod = dict[str, Any]
-"""The decoded value of the settings `BACKUP_SETTING` and `_PERIOD_SETTING`, with these keys:
-
-- ``of``: the database of which this is a backup.
-- ``at``: when the backup began.
-- ``newest``: the latest change of an unfinished run in the backup. Earlier releases may omit it.
-- ``held``: how many runs have been held so far.
-- ``after``: the key of the last run that has been checked; 0 at first.
-- ``until``: when the restore was noticed. The original may have advanced until then. `BACKUP_SETTING` lacks this key.
-"""
-
 _log = logging.getLogger("osprotocol")
+
+
+class BackupMarker(TypedDict):
+    """The decoded value of the setting `BACKUP_SETTING`.
+
+    Attributes:
+        of: the database of which this is a backup.
+        at: when the backup began.
+        newest: the latest change of an unfinished run in the backup. Earlier releases may omit it.
+        held: how many runs have been held so far.
+        after: the key of the last run that has been checked; 0 at first.
+    """
+
+    of: str
+    at: int
+    newest: NotRequired[int]
+    held: int
+    after: int
+
+
+class RestorePeriod(BackupMarker):
+    """The time in which the original may have advanced: from the backup (`at`) `until` the restore was noticed."""
+
+    until: int
 
 
 def mark_as_backup(query: Callable[..., Iterable[Sequence[Any]]], source: Path | str, now: int) -> None:
@@ -67,15 +74,21 @@ def mark_as_backup(query: Callable[..., Iterable[Sequence[Any]]], source: Path |
         now: when the copying began.
     """
     newest = scalar(query("newest_unfinished")) or 0
-    marker = {"of": str(source), "at": now, "newest": newest, "held": 0, "after": 0}
+    marker: BackupMarker = {"of": str(source), "at": now, "newest": newest, "held": 0, "after": 0}
     query("put_setting", BACKUP_SETTING, encode(marker))
     query("stop_webhooks", now, _DISABLED_REASON)
     _warn_open_requests(query, marker)
 
 
-def _warn_open_requests(query: Callable[..., object], marker: RestorePeriod) -> None:
+def _end_of_backup(marker: BackupMarker) -> int:
+    """Return the latest instant that the backup's data can have. Runs may have changed while it was being copied."""
+    return max(marker["at"], marker.get("newest", 0))
+
+
+def _warn_open_requests(query: Callable[..., object], marker: BackupMarker) -> None:
     """Put a warning on the requests that were open in the backup, and keep their timeouts from approving them."""
-    opened_until = max(marker["at"], marker.get("newest", 0))
+    opened_until = _end_of_backup(marker)
+    # The query adds the warning and the veto to the messages that lack them; see `_lifecycle/notices.py`.
     query("warn_of_restore", restore_warning(marker["at"]), LIKE_RESTORED, opened_until, f"{PLAIN_VETO}. ", LIKE_VETO)
 
 
@@ -88,13 +101,13 @@ def hold_unfinished_runs(transaction: Transaction) -> bool:
     rows = transaction.rows("find_setting", BACKUP_SETTING)
     if not rows:
         return False
-    marker = decode(scalar(rows))
+    marker: BackupMarker = decode(scalar(rows))
     # This is the first batch, so do the work that is needed only once.
     if not marker["after"]:
         transaction.execute("put_setting", _PERIOD_SETTING, encode({**marker, "until": transaction.now}))
         _warn_open_requests(transaction.execute, marker)  # an earlier release may have made the backup
         transaction.execute("delete_all_checkpoints")  # the original may have undone their work since
-    keys = transaction.keys("under_way", marker["after"], max(marker["at"], marker.get("newest", 0)), _BATCH_SIZE)
+    keys = transaction.keys("under_way", marker["after"], _end_of_backup(marker), _BATCH_SIZE)
     transaction.preload(keys)
     transaction.prefetch("requests_of_run", ((key,) for key in keys))
     for key in keys:
@@ -165,11 +178,12 @@ def restored_period(transaction: Transaction) -> RestorePeriod | None:
     Until a worker has joined and held the runs, the period extends to the present.
     """
     value_by_setting = dict(transaction.rows("find_two_settings", BACKUP_SETTING, _PERIOD_SETTING))
-    return (
-        {"until": transaction.now, **decode(value_by_setting.get(BACKUP_SETTING) or value_by_setting[_PERIOD_SETTING])}
-        if value_by_setting
-        else None
-    )
+    if not value_by_setting:
+        return None
+    # A marker is newer than any stored period, and has no "until" of its own.
+    period: RestorePeriod = decode(value_by_setting.get(BACKUP_SETTING) or value_by_setting[_PERIOD_SETTING])
+    period.setdefault("until", transaction.now)
+    return period
 
 
 def hold_tick(transaction: Transaction, key: int, tick: int, period: RestorePeriod | None) -> None:
@@ -178,7 +192,7 @@ def hold_tick(transaction: Transaction, key: int, tick: int, period: RestorePeri
         _hold(transaction, key, period, f"This run was due at {to_iso(tick)}, so it may already have run")
 
 
-def _hold(transaction: Transaction, key: int, marker: RestorePeriod, risk: str) -> None:
+def _hold(transaction: Transaction, key: int, marker: BackupMarker, risk: str) -> None:
     """Open the attention request that holds a run. `risk` is the sentence that says what may have happened already."""
     source, at = marker["of"], to_iso(marker["at"])
     prompt = (
@@ -188,7 +202,13 @@ def _hold(transaction: Transaction, key: int, marker: RestorePeriod, risk: str) 
     if transaction.state(key).saga is not None:
         prompt += f" A cancel runs the undos of its saga, even if the original has finished; {_prices.FORCE_IN_SAGA}."
     payload = encode({"reason": RESTORED, "backupOf": source, "backupAt": at})
-    prompt_digest = shown_digest(prompt, payload)
-    transaction.apply(
-        key, c.OpenRequest(None, transaction.next_request_key(), "attention", None, prompt, payload, prompt_digest)
+    request = c.OpenRequest(
+        epoch=None,
+        key=transaction.next_request_key(),
+        kind="attention",
+        position=None,
+        prompt=prompt,
+        payload=payload,
+        digest=shown_digest(prompt, payload),
     )
+    transaction.apply(key, request)

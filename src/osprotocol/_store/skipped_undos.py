@@ -26,8 +26,9 @@ def describe_skipped_undos(run: RunState, was_in_saga: bool, read_journal: Calla
     Args:
         run: the run's final state.
         was_in_saga: the run was inside a saga just before it ended.
-        read_journal: returns the events of the run with a key. It is called only if a warning is possible.
+        read_journal: takes a run's key, and returns its events. It is called only if a warning is possible.
     """
+    # A run gets the format `SAGAS` when it first uses a saga, so a lower format rules sagas out.
     may_follow_saga = run.status is RunStatus.CANCELLED and run.format >= SAGAS
     if not (was_in_saga or may_follow_saga):
         return []
@@ -39,7 +40,7 @@ def describe_skipped_undos(run: RunState, was_in_saga: bool, read_journal: Calla
     undos = UndoTracker()
     skipped: list[Undo] = []
     for event in events:
-        skipped_by_event = undos.read_stored(event)
+        skipped_by_event = undos.read_stored(event)  # This also updates the tracker, so every event must pass.
         # This is the event that ended the run, so its skipped undos are those that were still owed.
         if event.status is run.status:
             skipped = skipped_by_event

@@ -54,7 +54,8 @@ def merge_tallies(tallies: Iterable[Tally]) -> list[Tally]:
     sums: dict[tuple[str, str], Tally] = {}
     for tally in sorted(tallies, key=lambda tally: tally.last_at):
         total = sums.get((tally.kind, tally.subject), tally._replace(times=0))
-        first_at, times = min(total.first_at, tally.first_at), total.times + tally.times
+        first_at = min(total.first_at, tally.first_at)
+        times = total.times + tally.times
         sums[tally.kind, tally.subject] = tally._replace(
             first_at=first_at, times=times, reason=tally.reason or total.reason
         )
@@ -84,12 +85,13 @@ def count_deleted(transaction: Transaction, runs: Iterable[RunState]) -> None:
     """
     tallies = []
     for run in runs:
+        if run.parent is not None or run.successor or run.status is RunStatus.COMPLETED:
+            continue
         kind = "failed" if run.status is RunStatus.FAILED else KIND_BY_CANCELLER.get(run.cancel_by)
-        ended_at, is_lost = run.ended_at or 0, run.status is not RunStatus.COMPLETED and not run.successor
-        if kind is not None and is_lost and run.parent is None and transaction.now - ended_at < QUIET_US:
-            tallies.append(
-                Tally(kind, run.workflow, ended_at, ended_at, reason=_error_type(run) if kind == "failed" else "")
-            )
+        ended_at = run.ended_at or 0
+        if kind is not None and transaction.now - ended_at < QUIET_US:
+            reason = _error_type(run) if kind == "failed" else ""
+            tallies.append(Tally(kind, run.workflow, first_at=ended_at, last_at=ended_at, reason=reason))
     add_tallies(transaction, tallies)
 
 

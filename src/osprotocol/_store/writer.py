@@ -40,11 +40,15 @@ class _AwaitedOperation(Operation):
         future: asyncio.Future[Any],
         is_pure: bool,
     ) -> None:
-        self._function, self.force_sync, self._on_durable, self._future = function, force_sync, on_durable, future
+        self._function = function
+        self.force_sync = force_sync
+        self._on_durable = on_durable
+        self._future = future
         self._is_pure = is_pure
 
     @property
     def sequence(self) -> object:
+        """Override `Operation.sequence`: a pure function depends on no other operation, and may be tried early."""
         return self if self._is_pure else None
 
     def run(self, transaction: Transaction) -> Any:
@@ -99,15 +103,15 @@ class Writer:
         self._on_commit = on_commit
         self._queue: list[Operation] = []
         self._is_flush_scheduled = False
-        self._in_flight = 0
+        self._in_flight = 0  # the number of batches on the writer thread
         # The moving average of the time that a commit takes for each `_OPERATIONS_PER_UNIT` operations.
         self._average_commit_s = 0.0
         self.thread = thread
         self._is_closed = False
-        self._idle: asyncio.Future[None] | None = None
+        self._idle: asyncio.Future[None] | None = None  # awaited by `drain`
         self.errors = ErrorLog()
         self.round = 0
-        self._needs_thread = False
+        self._needs_thread = False  # set by `expect_large`, for the next batch
         self.is_backing_off = False
 
     @property
@@ -259,10 +263,10 @@ class Writer:
         """Commit a batch, and update the average from which `_flush` estimates the time of the next commit."""
         started_s = loop_s(self._loop)
         committed = self._store.commit(batch)
+        seconds = loop_s(self._loop) - started_s
+        units = max(1, len(batch) / _OPERATIONS_PER_UNIT)
         # This is a moving average, so that a slow disk moves the work to the thread, but one slow sync does not.
-        self._average_commit_s = 0.8 * self._average_commit_s + 0.2 * (loop_s(self._loop) - started_s) / max(
-            1, len(batch) / _OPERATIONS_PER_UNIT
-        )
+        self._average_commit_s = 0.8 * self._average_commit_s + 0.2 * seconds / units
         return committed
 
     def _finish(self, batch: CommitBatch) -> None:
