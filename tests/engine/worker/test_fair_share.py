@@ -78,7 +78,7 @@ BATCHES = [batch_of_a_client, batch_of_a_worker, children]
 
 
 async def check_shares(database, batch, monkeypatch, selected=None):
-    monkeypatch.setattr(fair_share, "_PAUSE_S", 3_600.0)  # however long a busy machine takes to wake the others
+    monkeypatch.setattr(fair_share, "_FIRST_WAIT_S", 3_600.0)  # however long a busy machine takes to wake the others
     async with workers(database, [100] * WORKERS, selected) as (clients, found):
         await batch(database, clients)
         await until(lambda: sum(pages(found)) == RUNS)
@@ -99,14 +99,14 @@ async def test_workers_that_selected_a_workflow_share_its_children(tmp_path, mon
 @pytest.mark.slow
 @pytest.mark.parametrize("batch", BATCHES)
 async def test_a_worker_takes_what_the_others_have_no_room_for(tmp_path, batch, monkeypatch):
-    monkeypatch.setattr(fair_share, "_PAUSE_S", 0.01)
+    monkeypatch.setattr(fair_share, "_FIRST_WAIT_S", 0.01)
     async with workers(tmp_path / "runs.db", [100, 1, 1]) as (clients, found):
         await batch(tmp_path / "runs.db", clients)
         await until(lambda: sum(pages(found)) == RUNS)
 
 
 async def test_quick_runs_do_not_wait_for_workers_that_take_none(tmp_path, monkeypatch):
-    monkeypatch.setattr(fair_share, "_PAUSE_S", 3_600.0)
+    monkeypatch.setattr(fair_share, "_FIRST_WAIT_S", 3_600.0)
     async with workers(tmp_path / "runs.db", [100, 1]) as (clients, found):
         found[1].accepts = False
         gate[0].set()

@@ -20,6 +20,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from heapq import merge
+from itertools import takewhile
 from typing import Any, NamedTuple
 
 from osprotocol._engine.runs.paused_runs import PAUSES_SETTING, paused_lanes, paused_runs
@@ -115,7 +116,7 @@ class Quotas:
 
 
 def rows_in(transaction: Transaction) -> RowsFunction:
-    """Return a `RowsFunction` function for a transaction, so that code that was written for a reader can query it."""
+    """Return a `RowsFunction` for a transaction, so that code that was written for a reader can query it."""
     return lambda query, arguments: transaction.rows(query, *arguments)
 
 
@@ -150,29 +151,33 @@ def prefetch(transaction: Transaction, queues: Sequence[str], quotas: Quotas) ->
         transaction.expect_read("find_setting", setting)
     for queue in queues:
         transaction.expect_read("count_places", queue)
-    heads = (
+    fronts = (
         _front_query_arguments(transaction, queue_name)
         for queue in queues
         for queue_name in (queue, queue + SIDE_QUEUE_SUFFIX)
     )
-    # Also load the first runs of each queue. How many `fill` needs is estimated from the number of changed runs there.
-    if transaction.prefetch("next_in_line", heads):
-        transaction.preload(
-            key
-            for queue in queues
-            for key in transaction.keys("next_in_line", *_front_query_arguments(transaction, queue))[
-                : 2 * len(transaction.dirty_runs_in_queues(queue)) + 1
-            ]
-        )
+    # A store without round trips, such as SQLite, returns no rows here, and so loads no runs in advance.
+    if transaction.prefetch("next_in_line", fronts):
+        transaction.preload(key for queue in queues for key in _keys_likely_needed(transaction, queue))
     if lanes := paused_lanes(transaction):
         unheld_searches = (
             (*_front_query_arguments(transaction, queue), encode(lanes), transaction.now) for queue in queues
         )
         transaction.prefetch("next_unheld_in_line", unheld_searches)
+    # The quota of any one changed run stands for that of its queue.
     rates = (
         (queue, quotas.of(dirty.state)) for queue in queues for dirty in transaction.dirty_runs_in_queues(queue)[:1]
     )
     _prefetch_starts(transaction, "starts_in_line", rates)
+
+
+def _keys_likely_needed(transaction: Transaction, queue: str) -> list[int]:
+    """Return the keys of the first runs of a queue, as many as `fill` will probably look at.
+
+    The guess is two for each changed run, which may have freed a slot, and one more at which `fill` stops.
+    """
+    front_keys = transaction.keys("next_in_line", *_front_query_arguments(transaction, queue))
+    return front_keys[: 2 * len(transaction.dirty_runs_in_queues(queue)) + 1]
 
 
 def fill(transaction: Transaction, queue: str, quotas: Quotas) -> None:
@@ -181,40 +186,57 @@ def fill(transaction: Transaction, queue: str, quotas: Quotas) -> None:
     If the rate or the batch size stops the admission, the first run that still waits gets a timer, at which the queue
     is filled again.
     """
-    # Counted only when a run has a concurrency limit, because a rate alone allows any number of slots.
-    taken_slots: int | None = None
-    starts_by_quota: dict[Quota, RecentStarts] = {}
-    main, side = _admissible_runs(transaction, queue), _admissible_runs(transaction, queue + SIDE_QUEUE_SUFFIX)
-
-    def while_slots_are_free() -> Iterator[RunState]:
-        # `merge` pulls the next run only after the loop below has admitted the previous one.
-        nonlocal taken_slots
-        for state in main:
-            max_slots = quotas.of(state).runs
-            if max_slots is not None:
-                taken_slots = count_taken_slots(transaction, queue) if taken_slots is None else taken_slots
-                if taken_slots >= max_slots:
-                    return
-            yield state
-
-    for admitted_count, state in enumerate(merge(while_slots_are_free(), side, key=queue_order)):
+    main_runs = _admissible_runs(transaction, queue)
+    side_runs = _admissible_runs(transaction, queue + SIDE_QUEUE_SUFFIX)
+    room = _Room(transaction, queue, quotas)
+    # The iterators must stay lazy. `merge` asks for the next run only after this loop has admitted the previous one, so
+    # `has_slot_for` sees each admission. The side queue needs no slots, and goes on when they are all taken.
+    candidates = merge(takewhile(room.has_slot_for, main_runs), side_runs, key=queue_order)
+    for admitted_count, state in enumerate(candidates):
         quota = quotas.of(state)
-        wait_until = transaction.now if admitted_count == _MAX_ADMITTED_PER_COMMIT else None
-        if wait_until is None and quota.starts is not None:
-            if quota not in starts_by_quota:
-                starts_by_quota[quota] = RecentStarts(transaction, queue, quota)
-            # With a rate of N starts, the next run has to wait until the Nth most recent start has left the period.
-            if (oldest := starts_by_quota[quota].nth_newest(quota.starts)) is not None:
-                wait_until = oldest + quota.per_ms * US_PER_MS
+        is_batch_full = admitted_count == _MAX_ADMITTED_PER_COMMIT
+        wait_until = transaction.now if is_batch_full else room.rate_exhausted_until(quota)
         if wait_until is not None:
             if state.retry_at != wait_until:
                 transaction.apply(state.key, c.WaitForSlot(wait_until))
             return
         transaction.apply(state.key, c.AcquireSlot(quota))
-        if taken_slots is not None:
-            # A run from the side queue takes no slot.
-            taken_slots += state.line == queue
-        for recent_starts in starts_by_quota.values():
+        room.count_admission(state)
+
+
+class _Room:
+    """The slots and the rate that are left in a queue during one call of `fill`. Each is read when first needed."""
+
+    def __init__(self, transaction: Transaction, queue: str, quotas: Quotas) -> None:
+        self._transaction, self._queue, self._quotas = transaction, queue, quotas
+        self._taken_slots: int | None = None
+        """None until a run has a concurrency limit, because a rate alone allows any number of slots."""
+        self._starts_by_quota: dict[Quota, RecentStarts] = {}
+
+    def has_slot_for(self, state: RunState) -> bool:
+        """Return whether the concurrency limit of a run in the main queue allows one more slot."""
+        max_slots = self._quotas.of(state).runs
+        if max_slots is None:
+            return True
+        if self._taken_slots is None:
+            self._taken_slots = count_taken_slots(self._transaction, self._queue)
+        return self._taken_slots < max_slots
+
+    def rate_exhausted_until(self, quota: Quota) -> int | None:
+        """Return when the rate allows the next start; None if it allows one now, or if the quota has no rate."""
+        if quota.starts is None:
+            return None
+        if quota not in self._starts_by_quota:
+            self._starts_by_quota[quota] = RecentStarts(self._transaction, self._queue, quota)
+        # With a rate of N starts, the next run has to wait until the Nth most recent start has left the period.
+        oldest_start_at = self._starts_by_quota[quota].nth_newest(quota.starts)
+        return None if oldest_start_at is None else oldest_start_at + quota.per_ms * US_PER_MS
+
+    def count_admission(self, state: RunState) -> None:
+        """Count a run that has just been admitted. A run from the side queue counts only against the rate."""
+        if self._taken_slots is not None and state.line == self._queue:
+            self._taken_slots += 1
+        for recent_starts in self._starts_by_quota.values():
             recent_starts.add_now()
 
 
@@ -282,20 +304,21 @@ def _admissible_stored_runs(transaction: Transaction, head: tuple[str, int], see
         seen: the keys of the runs to leave out. Each run that is read is added.
     """
     transaction.expect_read("next_in_line", *head)
-    keys, skipped_lanes = transaction.keys("next_in_line", *head), None
-    while True:
-        for state in _load_in_batches(transaction, [key for key in keys if key not in seen]):
+    keys: list[int] | None = transaction.keys("next_in_line", *head)
+    skipped_lanes = None  # The first query skips nothing, which differs from skipping the held runs of no lane.
+    while keys is not None:
+        unseen_keys = [key for key in keys if key not in seen]
+        keys = None  # This is the last round, unless a held run leads to another query.
+        for state in _load_in_batches(transaction, unseen_keys):
             seen.add(state.key)
             if may_take_slot(transaction, state):
                 yield state
-            elif skipped_lanes != (lanes := paused_lanes(transaction)):
-                keys, skipped_lanes = (
-                    transaction.keys("next_unheld_in_line", *head, encode(lanes), transaction.now),
-                    lanes,
-                )
+                continue
+            lanes = paused_lanes(transaction)  # `may_take_slot` adds each paused lane that it meets.
+            if lanes != skipped_lanes:
+                keys = transaction.keys("next_unheld_in_line", *head, encode(lanes), transaction.now)
+                skipped_lanes = lanes
                 break
-        else:
-            return
 
 
 def _load_in_batches(transaction: Transaction, keys: list[int]) -> Iterator[RunState]:
@@ -311,7 +334,7 @@ def _load_in_batches(transaction: Transaction, keys: list[int]) -> Iterator[RunS
 
 
 def queue_order(state: RunState) -> tuple[int, int]:
-    """Return the sort key for the order of admission."""
+    """Return the sort key for the order of admission, in which a run counts as older by its `head_start`."""
     return state.created_at - state.head_start, state.key
 
 
@@ -330,9 +353,10 @@ class RecentStarts:
             return since if state is None or state.line not in queues or state.placed_at is None else state.placed_at
 
         changes = [(start_of(run.before), start_of(run.state)) for run in transaction.dirty_runs_in_queues(*queues)]
-        # The stored times that no longer count, newest first, and the times that are not stored yet, oldest first.
-        self._removed = sorted((old for old, new in changes if since < old != new), reverse=True)
-        self._added = sorted(new for old, new in changes if since < new != old)
+        self._removed = sorted((old for old, new in changes if old != new and old > since), reverse=True)
+        """The stored times that no longer count, newest first."""
+        self._added = sorted(new for old, new in changes if old != new and new > since)
+        """The times that are not stored yet, oldest first."""
 
     def add_now(self) -> None:
         """Count another run as admitted now."""
@@ -350,7 +374,8 @@ class RecentStarts:
         # The database still has the removed starts, so skip one more row for each that is at or before this rank.
         for removed_at in self._removed:
             started_at = stored_start(rank)
-            rank += started_at is not None and removed_at >= started_at
+            if started_at is not None and removed_at >= started_at:
+                rank += 1
         return stored_start(rank)
 
 
@@ -424,17 +449,17 @@ def requeue_if_over_rate(transaction: Transaction, key: int) -> bool:
     if state.line is None or not is_rate_limited(state):
         return False
     queue, quota = main_queue(state.line), parse_policy(state.policy).quota
-    assert quota.starts is not None, "is_rated has checked it"
+    assert quota.starts is not None, "is_rate_limited has checked it"
     queues = queue, queue + SIDE_QUEUE_SUFFIX
     lock(transaction, queue)
     just_started = sum(
         run.state.line in queues and _has_just_started(run) for run in transaction.dirty_runs_in_queues(*queues)
     )
     remaining = quota.starts - just_started
-    # If this commit alone has used up the rate, the run waits for a whole period.
-    oldest_start_at = (
-        _stored_start(transaction, "begun_in_line", queue, quota, remaining) if remaining > 0 else transaction.now
-    )
+    if remaining > 0:
+        oldest_start_at = _stored_start(transaction, "begun_in_line", queue, quota, remaining)
+    else:
+        oldest_start_at = transaction.now  # This commit alone has used up the rate, so the run waits a whole period.
     if oldest_start_at is None:
         return False
     transaction.apply(key, c.WaitForSlot(oldest_start_at + quota.per_ms * US_PER_MS))

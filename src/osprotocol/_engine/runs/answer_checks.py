@@ -36,6 +36,7 @@ def check_no_approval_below(transaction: Transaction, run: RunState, command: c.
     requests = (request for key in unfinished for request in transaction.state(key).requests)
     if any(request.is_open and request.kind == "approval" for request in requests):
         error = RequestNotFoundError(run.id, "", "approval")
+        # `_addition` is appended to the error's message.
         error._addition = "; a child run has one, so answer that or the interrupt by its id, from 'osp inbox'"
         raise error
 
@@ -45,12 +46,22 @@ def raise_if_decided(transaction: Transaction, key: int, command: c.Vote | c.Res
 
     It is called after an answer has found no open request, to replace that error with a more helpful one.
     """
-    kinds = {c.Vote: ("approval",), c.Respond: ("input", "attention")}.get(type(command), ("approval", "input"))
+    kinds = _request_kinds_of(command)
     requests = [request for request in transaction.requests(key) if counts_as(request, kinds)]
     state = transaction.state(key)
     if requests:
-        responders = [response["by"] for response in decode(requests[-1].responses)]
-        check_not_decided(state.id, state.is_final, requests[-1].id, requests[-1].status, responders)
+        last = requests[-1]
+        responders = [response["by"] for response in decode(last.responses)]
+        check_not_decided(state.id, state.is_final, last.id, last.status, responders)
+
+
+def _request_kinds_of(command: c.Vote | c.Respond | c.Delegate) -> tuple[str, ...]:
+    """Return the kinds of requests that a command can address."""
+    if isinstance(command, c.Vote):
+        return ("approval",)
+    if isinstance(command, c.Respond):
+        return ("input", "attention")
+    return ("approval", "input")
 
 
 def log_answer(transaction: Transaction, command: c.Command, decision: Decision) -> None:
@@ -59,8 +70,11 @@ def log_answer(transaction: Transaction, command: c.Command, decision: Decision)
     A text such as "no" is true in ``if interrupt(...)``, which the person probably did not intend. Other commands log
     nothing.
     """
+    if not isinstance(command, c.Vote | c.Respond):
+        return
     is_recorded = bool(decision.events) and decision.error is None
-    if not (isinstance(command, c.Vote | c.Respond) and is_recorded and is_interrupt(decision.reply)):
+    # The reply to these commands is the request that they have answered.
+    if not is_recorded or not is_interrupt(decision.reply):
         return
     if isinstance(command, c.Respond) and is_large(command.answer):
         return

@@ -28,6 +28,8 @@ from osprotocol.errors import CorruptDatabaseError
 _OPENING_EVENTS = ("request.opened", "request.reused")
 _EVENTS_PER_DELETION = 1_000
 """Events of earlier chapters are deleted in batches of this size: finding them costs more than storing them."""
+_FIRST_DELETABLE_EVENT = 2
+"""Event 1 always stays, because it has the run's original input."""
 
 
 def begin_next(
@@ -67,8 +69,7 @@ def _opening_events(transaction: Transaction, key: int, positions: Collection[st
 def _prune_earlier(transaction: Transaction, state: RunState, previous_start: int) -> None:
     """Delete the events that have fallen out of the retained range since the previous chapter began.
 
-    `previous_start` is the number of that chapter's first event. The run's first event always stays, because it has the
-    original input.
+    `previous_start` is the number of that chapter's first event.
     """
     delete_from = _retained_from(previous_start)
     delete_before = _retained_from(state.chapter)
@@ -79,10 +80,10 @@ def _prune_earlier(transaction: Transaction, state: RunState, previous_start: in
         # A webhook has yet to read these events. No later chapter deletes this range, so they stay as long as the run.
         return
     republished = _republish_state(transaction, key, delete_before)
-    transaction.execute("forget_events", key, max(delete_from, 2), delete_before)
-    # A request's id is the run's id, a hyphen and an event number. The query reads that number from this offset,
-    # counted from 1.
-    transaction.execute("forget_requests", key, len(state.id) + 2, delete_before)
+    transaction.execute("forget_events", key, max(delete_from, _FIRST_DELETABLE_EVENT), delete_before)
+    # A request's id is the run's id, a hyphen and an event number. SQL counts the position of that number from 1.
+    number_position = len(f"{state.id}-") + 1
+    transaction.execute("forget_requests", key, number_position, delete_before)
     _forget_read_messages(transaction, state)
     _release_unused_values(transaction, key, republished)
 
@@ -98,6 +99,7 @@ def _retained_from(chapter_start: int) -> int:
 def _republish_state(transaction: Transaction, key: int, retained_from: int) -> list[Event]:
     """Publish again each state whose newest event is about to be deleted. Return those old events.
 
+    A *state* here is a named value that the run's code has published for readers; see `_store/published.py`.
     A state that this transaction has already published anew is left out.
     """
     unstored = [event for run in transaction.dirty_runs if run.state.key == key for event in run.events]
@@ -114,9 +116,9 @@ def _forget_read_messages(transaction: Transaction, state: RunState) -> None:
     # A topic is the JSON of a message's name and key. This LIKE pattern matches the topics whose key addresses this
     # run.
     own_topics_pattern = f'%,"{state.key_root_id}"]'
-    if transaction.try_execute(
-        "forget_read_messages", state.key, transaction.now - MIN_RETENTION_US, own_topics_pattern
-    ):
+    cutoff = transaction.now - MIN_RETENTION_US
+    has_deleted = transaction.try_execute("forget_read_messages", state.key, cutoff, own_topics_pattern)
+    if has_deleted:
         delete_unused_values(transaction, {digest for (digest,) in transaction.rows("delete_uses_of_messages")})
     transaction.execute("forget_taken", state.key)
 
@@ -158,7 +160,9 @@ def origin_fields(state: RunState, *, repeats: bool) -> dict[str, str]:
     """
     if state.chapter_seed is None:
         return {}
-    return {"chapter": state.chapter_seed, **({} if repeats else {"steps": state.step_key_prefix})}
+    if repeats:
+        return {"chapter": state.chapter_seed}
+    return {"chapter": state.chapter_seed, "steps": state.step_key_prefix}
 
 
 def continue_in_chapter(transaction: Transaction, key: int, source: int, events: list[Event]) -> None:

@@ -7,7 +7,10 @@ can report it.
 The search follows three kinds of waits. A queued run or step waits for the runs that hold the slots of its limit's
 queue. A parent waits for its children. A step that holds a slot waits for the run that its worker has stored for it;
 see `_engine/worker/awaiting_slots.py`. A run is deadlocked if nothing that it waits for, directly or indirectly, can
-make progress. Anything that may end a wait, such as a timer or a person, counts as progress.
+make progress. Anything that may end a wait, such as a timer or a person, counts as progress. In doubt, the search
+assumes progress, because a false report tells people to cancel a healthy run.
+
+A *moving* child (`RunState.children_moving`) is an awaited child run that does not wait for a person.
 
 Columns, queries and messages call a limit's queue ``line`` and a slot ``place``.
 """
@@ -15,7 +18,8 @@ Columns, queries and messages call a limit's queue ``line`` and a slot ``place``
 from __future__ import annotations
 
 import re
-from typing import NamedTuple
+from enum import Enum, auto
+from typing import Final, NamedTuple
 
 from osprotocol._engine.runs import admission
 from osprotocol._engine.runs.step_limit_state import limit_state, step_waits_of
@@ -37,6 +41,16 @@ DESCRIPTION_WITHOUT_RUN_IDS = "deadlock with runs of another workflow; cancel on
 """Replaces the text of `describe_cycle` for a person who is not allowed to see all the runs that it names."""
 
 
+class _Verdict(Enum):
+    """What the search returns in place of the keys of awaited runs."""
+
+    MAY_PROGRESS = auto()
+
+
+_MAY_PROGRESS: Final = _Verdict.MAY_PROGRESS
+"""The run may continue whatever else it waits for, so it is in no deadlock."""
+
+
 class SlotHolder(NamedTuple):
     """A run that holds a slot in a deadlock.
 
@@ -56,6 +70,7 @@ def blocking_cycle(reader: Reader, state: RunState, *, holds_step_slot: bool = F
 
     A run's row does not show that one of its steps holds a slot, so its worker passes `holds_step_slot`.
     """
+    # A run's format is raised to `STEP_LIMITS` when it first uses the limit of a step.
     may_wait = admission.is_queued(state) or state.children_moving or state.format >= STEP_LIMITS
     if not (may_wait or holds_step_slot):
         return ()
@@ -80,6 +95,7 @@ def _is_idle(run: RunState) -> bool:
 
     An executing run can be idle in this sense, because its steps may only be waiting for other runs.
     """
+    # The row of an executing run does not show its timers; see `_has_unseen_timer`. `run.wake` is set if it was woken.
     has_no_timer = run.executing or (not run.wake and run.wake_at is None and run.retry_at is None)
     return has_no_timer and not run.open_requests and run.cancel == "none" and not run.is_final
 
@@ -109,9 +125,11 @@ class _DeadlockSearch:
         while pending:
             key = pending.pop()
             run = state if key == state.key else self._reader.load(key)
-            awaited = [] if run is None else self._awaited_by(run)
-            if run is None or not awaited:
+            if run is None:
                 return ()
+            awaited = self._awaited_by(run)
+            if not awaited:
+                return ()  # This run can progress, and then so can those that wait for it.
             self._run_by_key[key], self._first_awaited_by_key[key] = run, awaited[0]
             pending += [other for other in awaited if other not in seen]
             seen.update(awaited)
@@ -135,12 +153,12 @@ class _DeadlockSearch:
             path[key] = None
             key = self._first_awaited_by_key[key]
         cycle = list(path)[list(path).index(key) :]
-        holders = sorted(
-            self._first_awaited_by_key[waiter] for waiter in cycle if admission.is_queued(self._run_by_key[waiter])
-        )
-        return [
-            SlotHolder(run.id, run.workflow, decode(run.line)[0]) for run in map(self._run_by_key.__getitem__, holders)
-        ]
+        # What a queued run waits for is a holder of a slot. The other runs in the cycle wait for children or steps.
+        queued_keys = [waiter for waiter in cycle if admission.is_queued(self._run_by_key[waiter])]
+        holder_keys = sorted(self._first_awaited_by_key[waiter] for waiter in queued_keys)
+        holders = [self._run_by_key[holder_key] for holder_key in holder_keys]
+        # A queue's name is the JSON of the limit's name and key.
+        return [SlotHolder(run.id, run.workflow, limit=decode(run.line)[0]) for run in holders]
 
     def _step_holders(self) -> list[SlotHolder]:
         """Return a holder for each slot of the blocked step queues that the search has met."""
@@ -154,8 +172,10 @@ class _DeadlockSearch:
         """Return the keys of the runs of which one must progress before `run` can; empty if it depends on none."""
         if admission.is_queued(run):
             return self._holders_of_run_limit(run)
-        by_steps = self._awaited_by_steps(run) if _is_idle(run) else None
-        if by_steps is None:
+        if not _is_idle(run):
+            return []
+        by_steps = self._awaited_by_steps(run)
+        if by_steps is _MAY_PROGRESS:
             return []
         children = self._reader.rows_for_display("awaited_children", (run.key,)) if run.children_moving else []
         return [*sorted(key for (key,) in children), *by_steps]
@@ -179,10 +199,10 @@ class _DeadlockSearch:
         """
         return not self._involves_steps and bool(self._reader.rows_for_display("holder_without_children", (queue,)))
 
-    def _awaited_by_steps(self, run: RunState) -> list[int] | None:
-        """Return the keys of the runs that a run's steps wait for; None if the run may continue without them.
+    def _awaited_by_steps(self, run: RunState) -> list[int] | _Verdict:
+        """Return the keys of the runs that a run's steps wait for, or `_MAY_PROGRESS` if the run may go on anyway.
 
-        The list is empty if no step's limit is involved.
+        An empty list says only that no step's limit is involved. The run may still be blocked by its children.
         """
         queues = dict.fromkeys(wait.queue_name for wait in step_waits_of(self._reader, run))
         self._involves_steps |= bool(queues)
@@ -190,25 +210,25 @@ class _DeadlockSearch:
             return []
         awaited = self._awaited_in_slots(run) if run.executing else []
         # A child run that is awaiting a person can continue at any time.
-        if awaited is None or run.children_waiting:
-            return None
+        if awaited is _MAY_PROGRESS or run.children_waiting:
+            return _MAY_PROGRESS
         for queue in queues:
             if not (slots := self._blocking_slots(queue)):
-                return None
+                return _MAY_PROGRESS
             awaited += [slot.run for slot in slots]
         return awaited
 
-    def _awaited_in_slots(self, run: RunState) -> list[int] | None:
-        """Return the keys of the runs that a run's steps await while they hold slots.
+    def _awaited_in_slots(self, run: RunState) -> list[int] | _Verdict:
+        """Return the keys of the runs that an executing run's steps await while they hold slots.
 
-        None means that the run may be working: it holds no step slot, its worker has stored no awaited run for one of
-        its slots, or an awaited run does not exist.
+        Returns `_MAY_PROGRESS` if the run may be working: it holds no step slot, its worker has stored no awaited run
+        for one of its slots, or an awaited run does not exist.
         """
         run_ids = [run_id for (run_id,) in self._reader.rows_for_display("runs_awaited_in_slots", (run.key, run.epoch))]
         if not run_ids or None in run_ids:
-            return None
+            return _MAY_PROGRESS
         keys = [awaited.key for awaited in map(self._reader.find, run_ids) if awaited is not None]
-        return sorted(keys) if len(keys) == len(run_ids) else None
+        return sorted(keys) if len(keys) == len(run_ids) else _MAY_PROGRESS
 
     def _blocking_slots(self, queue: str) -> list[_HeldStepSlot]:
         """Return the slots of a step queue if all are taken and each of their steps awaits a run; otherwise empty."""
@@ -234,8 +254,10 @@ def all_cycles(reader: Reader) -> list[tuple[SlotHolder, ...]]:
 
     The search starts from one slot holder with moving children in each queue where runs are waiting.
     """
-    holders = filter(None, reader.read_all(reader.load, [key for (key,) in reader.rows("holders_with_children")]))
-    return list(dict.fromkeys(filter(None, reader.read_all(lambda run: blocking_cycle(reader, run), list(holders)))))
+    holder_keys = [key for (key,) in reader.rows("holders_with_children")]
+    holders = [run for run in reader.read_all(reader.load, holder_keys) if run is not None]
+    cycles = reader.read_all(lambda run: blocking_cycle(reader, run), holders)
+    return list(dict.fromkeys(cycle for cycle in cycles if cycle))
 
 
 def describe_cycle(cycle: tuple[SlotHolder, ...]) -> str:

@@ -34,6 +34,7 @@ class WorkerLifetime(NamedTuple):
     def last_worked_at(self) -> int:
         """The last instant at which the worker is known to have taken runs."""
         if self.status == "stopped":
+            # It takes no runs once it begins to stop. That time is recorded only if steps were still executing.
             return self.peer.stopped_at or self.ended_at or self.peer.seen_at
         return self.peer.seen_at
 
@@ -64,9 +65,10 @@ def downtimes_of(workers: list[WorkerLifetime], now: int, is_alive: Callable[[in
             registered.
     """
     downtimes = []
-    served_until = released_at = 0
+    served_until = 0  # the last instant at which any worker so far took runs; 0 before the first worker
+    released_at = 0  # when the runs of all these workers had been released
     for worker in workers:
-        if 0 < served_until < worker.started_at:
+        if served_until > 0 and worker.started_at > served_until:
             downtimes.append((served_until, max(worker.started_at, released_at)))
         is_registered = worker.status == "alive"
         # A live worker has been available ever since its start, so there is no later gap.

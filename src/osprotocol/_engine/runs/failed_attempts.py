@@ -34,6 +34,7 @@ def record_failure(key: int, command: c.Fail, causes: Sequence[str], transaction
     takes_effect = state.is_owned(command.epoch) and state.cancel != "cancelling"
     if takes_effect and command.retry:
         command = _prepare_retry(transaction, key, command, causes)
+    # This is no ``elif``, because `_prepare_retry` may have called off the retry.
     if not command.retry and len(causes) > 1:
         command = _with_other_causes(transaction, key, command, causes)
     return transaction.apply(key, command)

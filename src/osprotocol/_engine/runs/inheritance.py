@@ -71,7 +71,11 @@ def _copy_commands(kept: History) -> Iterator[c.InheritJournal]:
         yield c.InheritJournal(answers)
     yield from _copy_commands_for_leftovers(kept)
     value_by_patch = {**kept.patches, **kept.markers.stored}
-    patches = tuple(c.Entry(PATCH, *patch, value=value_by_patch[patch]) for patch in sorted(value_by_patch, key=str))
+    # Patches and markers are both stored as `PATCH` events. Sorting by text only makes the order reproducible.
+    patches = tuple(
+        c.Entry(PATCH, position, name, value=value_by_patch[position, name])
+        for position, name in sorted(value_by_patch, key=str)
+    )
     if kept.recorded or patches:
         yield c.InheritJournal((*_entries(kept.recorded.values()), *patches))
     # Pass on which steps were or may have been running, except for the steps whose results arrived late.
@@ -104,6 +108,7 @@ def _unfinished_steps(kept: History) -> Iterable[Recorded]:
     """
     executed_again = set(map(_call_of, (*kept.recorded.values(), *kept.reusable)))
     displaced = (step for step in kept.displaced.values() if _call_of(step) not in executed_again)
+    # An undone step that is also reusable is copied with the reusable records.
     undone = (step for step in kept.undone if id(step) not in kept.reusable.by_id)
     newest: dict[object, Recorded] = {}
     for step in (*displaced, *undone):
@@ -128,7 +133,7 @@ def _log_warnings(transaction: Transaction, key: int, source: RunState, kept: Hi
     if cleanup_problem(source) is not None:
         warnings.append(f"the unfinished cleanup of run {source.id} may have undone steps that this run keeps")
     for text in dict.fromkeys(warnings):
-        transaction.log(LogRow(key, transaction.now, "warning", text, 1))
+        transaction.log(LogRow(key, transaction.now, "warning", text, attempt=1))
 
 
 class _Layer(NamedTuple):
@@ -165,7 +170,9 @@ def _entries(records: Iterable[Recorded]) -> tuple[c.Entry, ...]:
 
 
 def _entries_of(record: Recorded) -> Iterator[_NumberedEntry]:
-    """Yield the entries that copy one record: its start, its outcome, and the calls that it was accepted for.
+    """Yield the entries that copy one record: its start, its outcome, and its `ACCEPTED` events.
+
+    An `ACCEPTED` event names a changed call for which the record may stand too.
 
     The start of a completed step is left out, unless the step is a `ctx.start`, whose start event has the id of the
     started run. The start of an unfinished step keeps only its idempotency key.
@@ -173,16 +180,13 @@ def _entries_of(record: Recorded) -> Iterator[_NumberedEntry]:
     if (begun := record.begun) is not None:
         started = c.Entry("step.started", record.position, record.name, record.stored_digest, value=begun.value)
         if record.kind != "step":
-            yield _NumberedEntry(
-                begun.number, started._replace(type=begun.type, name=begun.name, started_at=begun.started_at)
-            )
-        elif record.run_id is not None:
+            opening = started._replace(type=begun.type, name=begun.name, started_at=begun.started_at)
+            yield _NumberedEntry(begun.number, opening)
+        elif record.run_id is not None:  # a `ctx.start`
             yield _NumberedEntry(begun.number, started)
         elif record.completed is None:
-            yield _NumberedEntry(
-                begun.number,
-                started._replace(value=None if record.key is None else encode({IDEMPOTENCY_KEY_FIELD: record.key})),
-            )
+            key_only = None if record.key is None else encode({IDEMPOTENCY_KEY_FIELD: record.key})
+            yield _NumberedEntry(begun.number, started._replace(value=key_only))
     if record.completed is not None:
         last = record.completed
         # Always set a start time, because an outcome without one means that it was reused from a leftover.

@@ -6,6 +6,9 @@ functions, and `inheritance.py` copies the resulting `History` to the new run.
 
 A run's *cleanup* is what its code did after it received a cancel. Cleanup steps may have undone earlier work, whose
 results a retry would still replay. So a run cannot be retried once such a step has begun.
+
+A *call* here is a step or a child run, the operations that can have effects. `_runtime/replay/retry_plan.py` explains
+the plan, and `rollbacks.py` the rules for sagas.
 """
 
 from __future__ import annotations
@@ -57,6 +60,7 @@ def kept_for_retry(transaction: Transaction, state: RunState, events: list[Event
         raise InvalidTransitionError(state.id, "retry", state.status.value, f"its cleanup steps have run; {_USE_FORK}")
     for note in rollbacks.calls_to_confirm(transaction, history, plan, is_automatic=False):
         history.note_patch(note.position or "", note.name or "", note.value)
+    # Apply the plan: its operations lose their positions, so that the new run executes or reuses them.
     history.note_cleanups(finished_cleanups(history, plan))
     history.set_aside(plan.forgotten, plan.offered)
     history.put_in_doubt(plan.cut_off)
@@ -75,7 +79,9 @@ def plan_for_retry(state: RunState, events: list[Event]) -> tuple[History, Retry
 def _plan(state: RunState, cleanup: _Cleanup) -> tuple[History, RetryPlan]:
     history = read_journal(cleanup.events_without_cleanup())
     causes = _causes_of_end(state, history)
-    return history, plan_after_interruption(history) if causes is None else plan_retry(history, causes)
+    if causes is None:
+        return history, plan_after_interruption(history)
+    return history, plan_retry(history, causes)
 
 
 def may_reject_retry(transaction: Transaction, state: RunState) -> bool:
@@ -109,11 +115,17 @@ class _Cleanup:
         self._since_cancel = events[cancel_index:]
         """The events from the delivery of the cancel on, which is the first of them; empty without a cancel."""
         may_have_rollback = bool(self._since_cancel) and state.format >= SAGAS
+        # Without a rollback to find, an empty history saves parsing the journal.
         history = read_journal(events if may_have_rollback else ())
         self._blocks = history.saga_blocks()
         self._incomplete_sagas = {position for position, block in self._blocks.items() if block.completed is None}
         """The positions of the sagas that have not completed."""
         self._handlers = self._harmless_handlers(history)
+
+    @property
+    def _cancel_event(self) -> Event:
+        """The event that delivered the cancel. Use it only if there is one."""
+        return self._since_cancel[0]
 
     def _harmless_handlers(self, history: History) -> set[str]:
         """Return the positions of the operations that follow a saga which was rolled back after the cancel.
@@ -122,11 +134,10 @@ class _Cleanup:
         step or child run that they could have undone, and the retry then treats them like the handlers of a failure.
         Otherwise the result is empty, and they count as cleanup.
         """
-        rollback_end_by_saga = {position: block.rolled_back for position, block in self._blocks.items()}
         interrupted = [
             position
-            for position, end in rollback_end_by_saga.items()
-            if end and end.number > self._since_cancel[0].number
+            for position, block in self._blocks.items()
+            if block.rolled_back and block.rolled_back.number > self._cancel_event.number
         ]
         handlers = set(downstream_of(history.recorded, interrupted))
         others = (
@@ -171,7 +182,7 @@ class _Cleanup:
             if event.type in _BEGUN_EVENT_TYPES:
                 yield event.position or "", event.name or ""
             elif event.type == STEPS_RUNNING:
-                cancelled_at = to_iso(self._since_cancel[0].at)
+                cancelled_at = to_iso(self._cancel_event.at)
                 steps = decode(event.value)["steps"]
                 yield from ((step["key"], step["name"]) for step in steps if step["startedAt"] >= cancelled_at)
 
@@ -180,9 +191,8 @@ class _Cleanup:
         block = block_of(position, self._incomplete_sagas)
         if block is None:
             return False
-        return self._blocks[block].started.number < self._since_cancel[0].number or is_in_rollback(
-            position, self._blocks
-        )
+        began_before_cancel = self._blocks[block].started.number < self._cancel_event.number
+        return began_before_cancel or is_in_rollback(position, self._blocks)
 
 
 def _causes_of_end(state: RunState, history: History) -> tuple[str, ...] | None:
@@ -206,11 +216,9 @@ def _last_rejected_approval(history: History) -> str | None:
     """Return the position of the last approval that the code received as not approved; None if there is none."""
     for position in reversed(history.order):
         record = history.recorded[position]
-        if (
-            record.name == "approval"
-            and record.completed is not None
-            and not decode(record.completed.value)["approved"]
-        ):
+        if record.name != "approval" or record.completed is None:
+            continue
+        if not decode(record.completed.value)["approved"]:
             return position
     return None
 
@@ -222,14 +230,15 @@ def check_children(transaction: Transaction, state: RunState, kept: History) -> 
         InvalidTransitionError: the newest retry of such a child has not ended, or the child's cleanup steps have run.
     """
     for record in kept.reusable:
-        begun = record.begun if record.kind == "child" and record.completed is None else None
-        child = None if begun is None else last_successor(transaction.find, decode(begun.value)["runId"])
-        if child is not None and not child.is_final:
+        if record.kind != "child" or record.completed is not None or record.begun is None:
+            continue
+        child = last_successor(transaction.find, decode(record.begun.value)["runId"])
+        if child is None:
+            continue  # The child run was deleted.
+        if not child.is_final:
             advice = f"its child run {child.id} is {child.status.value}; try again when it has ended"
             raise InvalidTransitionError(state.id, "retry", state.status.value, advice)
-        if child is None or child.status is not RunStatus.CANCELLED:
-            continue
-        if _Cleanup(child, transaction.journal(child.key)).has_run:
+        if child.status is RunStatus.CANCELLED and _Cleanup(child, transaction.journal(child.key)).has_run:
             advice = f"cleanup steps of its child run {child.id} have run; {_USE_FORK}"
             raise InvalidTransitionError(state.id, "retry", state.status.value, advice)
 
@@ -289,6 +298,7 @@ def _named_step(events: list[Event], history: History, after_step: str) -> Recor
     """
     named = (record for position, record in history.recorded.items() if after_step in (position, record.name))
     ended = [record for record in named if record.completed is not None and record.kind != saga_records.SAGA]
+    # Without a cancel, no event comes after this number.
     cancel_number = next((event.number for event in events if event.type == CANCEL), events[-1].number)
     if ended and all(record.last.number > cancel_number for record in ended):
         raise InvalidOptionError("after_step", f"{after_step!r} ran as cleanup after a cancel; name an earlier step")

@@ -7,7 +7,11 @@ Three callers check for that. The sender of a message checks the runs that it ad
 when the deployed code changes, and each run that it parks while other workers have different code. Once the newest code
 has executed a run, no message wakes the run in this way.
 
-A *source version* identifies a workflow's code, and also changes with an edit that keeps the declared version.
+Three values identify a workflow's code; see `Definition` in `_runtime/peers.py`:
+
+- The *version* is what the workflow declares, if anything.
+- The *code* is the version, or a digest of the source if there is no version.
+- The *source version* is like the code, but also changes with an edit that keeps the version. It decides what is new.
 """
 
 from __future__ import annotations
@@ -17,13 +21,16 @@ from typing import Any
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._runtime.peers import definitions_elsewhere, imported_definitions_in
+from osprotocol._runtime.peers import Definition, definitions_elsewhere, imported_definitions_in
 from osprotocol._runtime.replay.reader import read_journal
 from osprotocol._store import messages
 from osprotocol._store.queries import scalar
 from osprotocol._store.rows import LogRow
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
+
+_BEFORE_ALL_HEARTBEATS = 0
+"""A time at which no worker's heartbeat is overdue. With it, a worker whose event loop is blocked still counts."""
 
 
 def _last_claim(transaction: Transaction, run: RunState) -> Any:
@@ -38,35 +45,49 @@ def newer_code(transaction: Transaction, run: RunState) -> str | None:
     or if the newest code has executed it last. It is also None if the newest code did not match the journal, and the
     code that executed the run last is still deployed.
     """
-    transaction.expect_read("last_claim", run.key)
+    transaction.expect_read("last_claim", run.key)  # This lets both queries share a round trip.
     worker_rows = transaction.rows("living_workers")
-    # Passing 0 as the time includes the workers whose heartbeat is overdue.
-    definitions = definitions_elsewhere(worker_rows, None, run, transaction.state_if_any, 0)
-    source_versions = [
-        definition.source_version
-        for definition in definitions
-        if run.version is not None and definition.version == run.version
-    ]
-    source_versions, claim = (
-        source_versions or [definition.source_version for definition in definitions],
-        _last_claim(transaction, run),
+    definitions = definitions_elsewhere(
+        worker_rows, own_key=None, run=run, load=transaction.state_if_any, now=_BEFORE_ALL_HEARTBEATS
     )
-    # "edition" is the stored key of the source version. A claim without that key has only "code".
-    last_version = claim.get("edition", claim.get("code"))
-    if set(source_versions) <= {last_version}:
+    candidates = _preferred_source_versions(definitions, run)
+    claim = _last_claim(transaction, run)
+    # A claim stores the source version as "edition", and omits that if it equals the code.
+    last_executed = claim.get("edition", claim.get("code"))
+    if all(candidate == last_executed for candidate in candidates):
         return None
-    # Code is as old as the first worker that had it, so an old worker that restarts changes nothing.
-    all_definitions = (
-        imported_definitions_in(accepts).get(run.workflow) for _, accepts in transaction.rows("code_of_workers")
-    )
-    oldest_first = [definition.source_version for definition in all_definitions if definition is not None]
-    newest = max(source_versions, key=lambda version: oldest_first.index(version) if version in oldest_first else -1)
-    newest_code = next(definition.code for definition in definitions if definition.source_version == newest)
-    if newest == last_version or (
-        last_version in source_versions and newest_code in read_journal(transaction.journal(run.key)).mismatched_codes
-    ):
+    newest = _newest_of(transaction, run.workflow, candidates)
+    if newest == last_executed:
         return None
+    if last_executed in candidates:
+        # The run can stay with the code that it has, so do not offer it to code that has already failed to replay it.
+        newest_code = next(definition.code for definition in definitions if definition.source_version == newest)
+        if newest_code in read_journal(transaction.journal(run.key)).mismatched_codes:
+            return None
     return newest
+
+
+def _preferred_source_versions(definitions: list[Definition], run: RunState) -> list[str]:
+    """Return the source versions of the definitions that declare the run's version; of all, if none does."""
+    if run.version is not None:
+        same_version = [definition.source_version for definition in definitions if definition.version == run.version]
+        if same_version:
+            return same_version
+    return [definition.source_version for definition in definitions]
+
+
+def _newest_of(transaction: Transaction, workflow: str, source_versions: list[str]) -> str:
+    """Return the source version that was deployed last. One that no worker's row lists counts as the oldest.
+
+    Code is as old as the first worker that had it, so an old worker that restarts changes nothing.
+    """
+    oldest_first = []
+    # The query returns all workers, including those that have ended, in the order in which they registered.
+    for _status, accepts in transaction.rows("code_of_workers"):
+        definition = imported_definitions_in(accepts).get(workflow)
+        if definition is not None:
+            oldest_first.append(definition.source_version)
+    return max(source_versions, key=lambda version: oldest_first.index(version) if version in oldest_first else -1)
 
 
 def wake_for_messages(transaction: Transaction, keys: Iterable[int]) -> None:
@@ -82,13 +103,14 @@ def _wake(transaction: Transaction, key: int) -> None:
 
 
 def wake_parked(transaction: Transaction, keys: list[int]) -> None:
-    """Do the same as `wake_for_messages`, after one query has excluded the runs without messages."""
+    """Call `wake_for_messages` for runs that a worker has just parked. One query first excludes those without any."""
     wake_for_messages(transaction, transaction.keys("runs_with_messages", encode(keys)))
 
 
 def is_woken_for_other_code(transaction: Transaction, run: RunState, source_version: str) -> bool:
     """Return whether a run was woken for newer code than `source_version`, and so should be left to that code."""
-    # The event that woke the run may be part of this transaction, and so not be stored yet.
+    # `run.wake` is the number of the event that woke the run, whose value is the cause.
+    # That event may be part of this transaction, and so not be stored yet.
     unstored_causes = [
         event.value
         for dirty in transaction.dirty_runs
@@ -96,9 +118,10 @@ def is_woken_for_other_code(transaction: Transaction, run: RunState, source_vers
         for event in dirty.events
         if event.number == run.wake
     ]
-    cause = (
-        unstored_causes[0] if unstored_causes else scalar(transaction.rows("cause_of_wake", run.key, run.wake), None)
-    )
+    if unstored_causes:
+        cause = unstored_causes[0]
+    else:
+        cause = scalar(transaction.rows("cause_of_wake", run.key, run.wake), None)
     return cause == c.BY_NEW_CODE and newer_code(transaction, run) not in (None, source_version)
 
 
@@ -108,11 +131,15 @@ def log_version_change(transaction: Transaction, run: RunState, version: str | N
     `version` is what the claiming worker's workflow declares, and `events` are the events before this claim.
     """
     claims = [event.value for event in events if event.type == "run.claimed"]
-    previous = (decode(claims[-1]) if claims else _last_claim(transaction, run)).get("code") or run.version
-    # A claim's code is a version or a digest of the source. For code without a version, log only if the previous code
-    # is known to be a version, so that a mere edit is not logged as a move.
-    if previous != version and (version is not None or previous == run.version):
-        target = "code without a version" if version is None else f"version {version!r}"
-        transaction.log(
-            LogRow(run.key, transaction.now, "info", f"moved from version {previous!r} to {target}", run.attempt)
-        )
+    previous_claim = decode(claims[-1]) if claims else _last_claim(transaction, run)
+    previous = previous_claim.get("code") or run.version
+    if previous == version:
+        return
+    # The previous code may be a digest of the source, and is known to be a version only if the run started with it. A
+    # change from one digest to another is a mere edit.
+    if version is None and previous != run.version:
+        return
+    target = "code without a version" if version is None else f"version {version!r}"
+    transaction.log(
+        LogRow(run.key, transaction.now, "info", f"moved from version {previous!r} to {target}", run.attempt)
+    )

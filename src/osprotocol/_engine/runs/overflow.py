@@ -19,6 +19,9 @@ from osprotocol._lifecycle.state import RunState
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.transaction import Transaction
 
+_NEWER_THAN_ALL = (ALL_ROWS, 0)
+"""A `_creation_order` after that of every stored run. `ALL_ROWS` is larger than any time."""
+
 
 def admit_queued_runs(transaction: Transaction) -> None:
     """Fill the free slots of each queue that this transaction has changed.
@@ -29,11 +32,11 @@ def admit_queued_runs(transaction: Transaction) -> None:
     if not transaction.changed_queues:
         return
     queues = admission.lock_all(transaction, transaction.changed_queues)
-    # In the other queues, this transaction has only added new runs.
-    changed_beyond_joins = {
+    # `changed_queues` says of each queue whether anything has happened there besides the start of new runs.
+    queues_with_other_changes = {
         admission.main_queue(queue)
-        for queue, is_more_than_join in transaction.changed_queues.items()
-        if is_more_than_join
+        for queue, has_other_changes in transaction.changed_queues.items()
+        if has_other_changes
     }
     transaction.changed_queues.clear()
     arrived = [
@@ -60,7 +63,7 @@ def admit_queued_runs(transaction: Transaction) -> None:
             dirty_runs = transaction.dirty_runs_in_queues(queue, queue + admission.SIDE_QUEUE_SUFFIX)
             # A new run that is held changes nothing for the other runs, so its start must not pay for a search past a
             # held backlog.
-            if queue in changed_beyond_joins or any(
+            if queue in queues_with_other_changes or any(
                 admission.may_take_slot(transaction, run.state) for run in dirty_runs
             ):
                 admission.fill(transaction, queue, quotas)
@@ -83,18 +86,23 @@ def apply_when_full(transaction: Transaction, start: c.Start, when_full: str) ->
         return None
     admission.lock(transaction, start.line)
     if when_full != "join":
-        # `ALL_ROWS` serves as infinity here: every existing run is older than this start.
-        _cancel_displaced_runs(transaction, start, when_full, (ALL_ROWS, 0))
+        _cancel_displaced_runs(transaction, start, when_full, _NEWER_THAN_ALL)
         return None
+    return _run_to_join(transaction, start, start.line)
+
+
+def _run_to_join(transaction: Transaction, start: c.Start, queue: str) -> RunState | None:
+    """Return the run that a start joins; None if the locked queue has room, or has no run of the same workflow."""
     quotas = admission.Quotas(admission.rows_in(transaction))
-    admission.fill(transaction, start.line, quotas)
+    # Admit the earlier starts of this commit first, so that they count as they would after their own commits.
+    admission.fill(transaction, queue, quotas)
     quota = quotas.of(start)
-    active = _active_runs(transaction, start.line, max(quota.runs or 0, quota.starts or 0))
+    active = _active_runs(transaction, queue, count=max(quota.runs or 0, quota.starts or 0))
     is_full = quota.runs is not None and len(active) >= quota.runs
-    if not is_full and not _is_rate_exhausted(transaction, start.line, quota, active):
+    if not is_full and not _is_rate_exhausted(transaction, queue, quota, active):
         return None
     # A start cannot use the result of another workflow.
-    same_workflow = _active_runs(transaction, start.line, 1, start.workflow)
+    same_workflow = _active_runs(transaction, queue, count=1, workflow=start.workflow)
     # Prefer a run that has a slot, and then the oldest.
     return min(same_workflow, key=lambda run: (run.placed_at is None, _creation_order(run)), default=None)
 
@@ -105,7 +113,7 @@ def is_due(start: c.Start, now: int) -> bool:
 
 
 def _cancel_displaced_runs(
-    transaction: Transaction, new: c.Start | RunState, when_full: str, age: tuple[int, int]
+    transaction: Transaction, new: c.Start | RunState, when_full: str, new_order: tuple[int, int]
 ) -> None:
     """Cancel the runs that have to make way for a new run, if the limit is reached.
 
@@ -114,7 +122,7 @@ def _cancel_displaced_runs(
         new: a start that is not stored yet, or a run that a caller's own transaction has stored.
         when_full: ``cancel`` cancels as many of the oldest active runs as the new run needs for a slot, and at least
             one if the rate is exhausted. ``replace`` cancels all queued runs, and none that has a slot.
-        age: the `_creation_order` of the new run. Only older runs are counted and cancelled.
+        new_order: the `_creation_order` of the new run. Only older runs are counted and cancelled.
     """
     queue = new.line
     assert queue is not None, "only for runs with a limit"
@@ -125,16 +133,18 @@ def _cancel_displaced_runs(
     if isinstance(new, RunState) and not admission.is_queued(transaction.state(new.key)):
         return
     quota = quotas.of(new)
-    active = [run for run in _active_runs(transaction, queue, ALL_ROWS) if _creation_order(run) < age]
+    active = [run for run in _active_runs(transaction, queue, ALL_ROWS) if _creation_order(run) < new_order]
     queued = [run for run in active if run.placed_at is None]
     is_rate_exhausted = _is_rate_exhausted(transaction, queue, quota, active)
     if when_full == "cancel":
+        # The new run needs a slot too, so a limit of 3 with 3 active runs has an excess of 1.
         excess = 0 if quota.runs is None else len(active) + 1 - quota.runs
-        outdated = active[: max(excess, int(is_rate_exhausted))]
+        at_least = 1 if is_rate_exhausted else 0
+        displaced = active[: max(excess, at_least)]
     else:
         is_full = quota.runs is not None and admission.count_taken_slots(transaction, queue) + len(queued) >= quota.runs
-        outdated = queued if is_full or is_rate_exhausted else []
-    for run in outdated:
+        displaced = queued if is_full or is_rate_exhausted else []
+    for run in displaced:
         transaction.apply(run.key, c.Cancel(f"run:{new.id}", "another run replaced it", following=True))
 
 
@@ -143,10 +153,11 @@ def _is_rate_exhausted(transaction: Transaction, queue: str, quota: Quota, activ
     if quota.starts is None:
         return False
     queued_count = sum(run.placed_at is None for run in active)
-    return (
-        queued_count >= quota.starts
-        or admission.RecentStarts(transaction, queue, quota).nth_newest(quota.starts - queued_count) is not None
-    )
+    starts_left = quota.starts - queued_count
+    if starts_left <= 0:
+        return True
+    # The rest of the rate is used up if the period has had that many starts.
+    return admission.RecentStarts(transaction, queue, quota).nth_newest(starts_left) is not None
 
 
 def _active_runs(transaction: Transaction, queue: str, count: int, workflow: str | None = None) -> list[RunState]:
@@ -174,16 +185,17 @@ def _read_active_runs(transaction: Transaction, queue: str, count: int, workflow
     stored_keys = transaction.keys("active_with_place", queue, workflow, row_limit)
     stored_keys += transaction.keys("active_in_line", queue, workflow, row_limit, now)
     transaction.preload(stored_keys)
-    active = [
-        run
-        for run in map(transaction.state, dict.fromkeys((*stored_keys, *changed_keys)))
-        if run.line == queue
-        and workflow in (None, run.workflow)
-        and not run.is_final
-        and run.cancel == "none"
-        and (run.placed_at is not None or run.wake_at is None or run.wake_at <= now)
-    ]
+    runs = map(transaction.state, dict.fromkeys((*stored_keys, *changed_keys)))
+    active = [run for run in runs if run.line == queue and workflow in (None, run.workflow) and _is_active(run, now)]
     return sorted(active, key=_creation_order)
+
+
+def _is_active(run: RunState, now: int) -> bool:
+    """Return whether a run has a slot or is due for one, and has neither ended nor been asked to cancel."""
+    if run.is_final or run.cancel != "none":
+        return False
+    is_delayed = run.wake_at is not None and run.wake_at > now
+    return run.placed_at is not None or not is_delayed
 
 
 def _creation_order(run: RunState) -> tuple[int, int]:

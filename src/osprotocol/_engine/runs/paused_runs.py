@@ -47,7 +47,7 @@ class PausedRuns:
         The first such run in a transaction also writes `_SKIPPED_SETTING`, so that the resume is certain to admit it.
         """
         paused = self.pauses.find_paused(run, transaction.state_if_any, self._declared_queues.get)
-        if paused and not self.lanes:
+        if paused and not self.lanes:  # This is the first paused run of the transaction.
             # Read the pauses again under their lock. A concurrent resume has then either committed, and is seen here,
             # or commits later, and finds `_SKIPPED_SETTING`.
             transaction.lock(PAUSES_SETTING)
@@ -55,7 +55,8 @@ class PausedRuns:
             if paused := self.pauses.find_paused(run, transaction.state_if_any, self._declared_queues.get):
                 transaction.execute("put_setting", _SKIPPED_SETTING, self.pauses.version)
         if paused:
-            self.lanes.add(" ".join(filter(None, (paused.run.workflow, paused.run.queue))))
+            workflow, queue = paused.run.workflow, paused.run.queue  # `paused.run` may be an ancestor.
+            self.lanes.add(f"{workflow} {queue}" if queue else workflow)
         return paused is not None
 
 
@@ -82,9 +83,12 @@ async def refill_queues(writer: Writer) -> None:
             lambda transaction: transaction.rows("find_two_settings", _SKIPPED_SETTING, PAUSES_SETTING)
         )
     )
+    if _SKIPPED_SETTING not in settings:
+        return
     # While any pause lasts, the refill may skip runs again, so it must leave `_SKIPPED_SETTING` for a later refill.
-    version = None if Pauses(settings.get(PAUSES_SETTING)) else settings.get(_SKIPPED_SETTING)
-    after = "" if _SKIPPED_SETTING in settings else None
+    has_pauses = bool(Pauses(settings.get(PAUSES_SETTING)))
+    version = None if has_pauses else settings[_SKIPPED_SETTING]
+    after: str | None = ""
     while after is not None:
         after = await writer.execute(partial(_refill_batch, version=version, after=after))
 

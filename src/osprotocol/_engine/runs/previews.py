@@ -49,10 +49,12 @@ def rejection_of(
     try:
         match command:
             case Fork(by, after_step):
-                retry_fork.check(preview, run.key, retry_fork.NewRun("", "fork", after_step, False, by, actor))
+                fork = retry_fork.NewRun(id="", kind="fork", after_step=after_step, again=False, by=by, actor=actor)
+                retry_fork.check(preview, run.key, fork)
             case c.RetryRun(by, again):
                 preview.prefetch_for_retry(run)
-                retry_fork.check(preview, run.key, retry_fork.NewRun("", "retry", None, again, by, actor))
+                retry = retry_fork.NewRun(id="", kind="retry", after_step=None, again=again, by=by, actor=actor)
+                retry_fork.check(preview, run.key, retry)
             case _:
                 preview.apply(run.key, command, actor=actor)
     except (RunError, UsageError, CorruptDatabaseError) as error:
@@ -90,10 +92,12 @@ def _may_have_sagas(preview: PreviewTransaction, run: RunState) -> bool:
 
 
 def _repeated_sagas(preview: PreviewTransaction, run: RunState, retry: RunState | None) -> RepeatedSagas:
+    """Count the sagas that the retry of a run repeats, in the run and recursively in the children that it continues."""
     history, plan = plan_for_retry(run, preview.journal(run.key))
     undone = outermost_rolled_back(history.saga_blocks())
     repeated = undone.keys() & plan.forgotten
     children = [_repeated_sagas(preview, child, retry) for child in _retried_children(preview, history, plan, retry)]
+    # The retry keeps work if a step or child run has succeeded outside the sagas that were rolled back.
     keeps_own_work = any(
         record.is_call and record.completed is not None and record.failure is None and not block_of(position, undone)
         for position, record in history.recorded.items()

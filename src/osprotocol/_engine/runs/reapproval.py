@@ -6,7 +6,11 @@ vote for one payment would let anybody make further payments by forking after th
 alone. The rule also covers the decisions in child runs. A first retry only continues the work, and keeps its decisions.
 
 A *gate* is an approval that was opened from outside the run's code. It has no position, and holds the whole run.
-`DecisionReview` handles the requests of the code, and `copy_gates` handles gates.
+It is *passed* once it lets the run continue. `DecisionReview` handles the requests of the code, and `copy_gates`
+handles gates.
+
+In doubt, a decision is requested again. That only costs a person's time, whereas a wrongly inherited decision
+authorizes work that nobody has approved.
 """
 
 from __future__ import annotations
@@ -52,8 +56,11 @@ def could_decide_as(transaction: Transaction, by: str, actor: Acting | None) -> 
     """
 
     def judge(request: RequestState) -> bool:
-        if request.required > 1 or (actor is not None and not actor.answers):
+        if request.required > 1:
             return False
+        if actor is not None and not actor.answers:
+            return False  # This user has no permission to answer any request.
+        # Ask the usual rule about a copy of the request that is unanswered and was never delegated (`handed`).
         rules = parse_rules(request.rules)
         rules = rules._replace(starters=(by, *rules.starters), handed=())
         unanswered = request._replace(rules=encode_rules(rules), responses="[]")
@@ -96,6 +103,7 @@ class DecisionReview:
         self._transaction, self._could_decide = transaction, could_decide
         self._rests_on_gate_by_key = {} if rests_on_gate_by_key is None else rests_on_gate_by_key
         self._warnings: dict[str, None] = {}
+        """The texts for `log_warnings`. The dict serves as an ordered set."""
         self.repeats_children = False
 
     def drop_decisions(self, source: RunState, kept: History) -> None:
@@ -112,20 +120,20 @@ class DecisionReview:
         for record in self._records_of(source, kept):
             if not self._must_ask_again(record):
                 continue
+            # A record either has a position, or is a reusable leftover without one.
             if kept.recorded.get(record.position) is record:
                 dropped_positions.add(record.position)
             elif record.kind == "request":
                 kept.reusable.remove(record)
-            # The mark is stored in the child's record, so that it also applies to a retry of the new run.
             if record.kind == "child":
-                marked_start = {"runId": _child_id(record), "repeat": "again" if record.completed is None else "fork"}
-                record.begun = (record.begun or record.last)._replace(type="child.started", value=encode(marked_start))
-                record.completed, self.repeats_children = None, True
-        _check_sagas_stay_whole(source, source, kept, dropped_positions)
+                _mark_for_repetition(record)
+                self.repeats_children = True
+        _check_sagas_stay_whole(copied=source, run=source, history=kept, dropped=dropped_positions)
         later = dict.fromkeys(
             (*downstream_of(kept.recorded, dropped_positions), *hosted_after(kept, dropped_positions))
         )
-        kept.set_aside(sorted(dropped_positions), [position for position in later if position not in dropped_positions])
+        still_reusable = [position for position in later if position not in dropped_positions]
+        kept.set_aside(sorted(dropped_positions), still_reusable)
 
     def has_decisions(self, run: RunState) -> bool:
         """Return whether the outcome of a run depends on a decision that has to be made again.
@@ -158,12 +166,13 @@ class DecisionReview:
         The answer is cached for every run on the way, so checking a whole chain of retries takes linear time.
         """
         answer_by_key = self._rests_on_gate_by_key
-        checked_keys, has_gate = [run.key], False
+        checked_keys = [run.key]
+        has_gate = False
         for earlier in _continued_runs(self._transaction, run):
             has_gate = bool(
                 _gates_to_pass_again(self._transaction, earlier, self._could_decide) or answer_by_key.get(earlier.key)
             )
-            if has_gate or earlier.key in answer_by_key:
+            if has_gate or earlier.key in answer_by_key:  # A cached answer covers the rest of the chain.
                 break
             checked_keys.append(earlier.key)
         answer_by_key.update(dict.fromkeys(checked_keys, has_gate))
@@ -172,27 +181,32 @@ class DecisionReview:
     def log_warnings(self, key: int) -> None:
         """Log to the new run `key` which decisions it depends on although they cannot be requested again."""
         for text in list(self._warnings)[:_MAX_WARNINGS]:
-            self._transaction.log(LogRow(key, self._transaction.now, "warning", text, 1))
+            self._transaction.log(LogRow(key, self._transaction.now, "warning", text, attempt=1))
 
     def _records_of(self, run: RunState, history: History) -> list[Recorded]:
         """Return the records of a run's requests and child runs, and prefetch those child runs.
 
-        Also add a warning if earlier chapters have decisions, because those are never requested again.
+        Also add the warning about earlier chapters, since these records cover only the current one.
         """
         transaction = self._transaction
-        if past := [
-            request
-            for request in _decisions_of_past_chapters(transaction, run)
-            if _was_passed(request) or request.status == "answered"
-        ]:
-            last = max(past, key=lambda request: request.opened_at)
-            description = f"the {last.kind} {last.prompt[:80]!r} (request {last.id})"
-            more = f" and {len(past) - 1} before it" if len(past) > 1 else ""
-            self._warnings[f"this run rests on {description}{more}: earlier chapters do not ask again"] = None
+        self._warn_of_past_chapters(run)
         records = _requests_and_children(history)
         ids = ((_child_id(record),) for record in records if record.kind == "child")
         _prefetch(transaction, list(map(run_of_row, transaction.prefetch("load_run_by_id", ids))))
         return records
+
+    def _warn_of_past_chapters(self, run: RunState) -> None:
+        """Add a warning if earlier chapters of a run have decisions, because those are never requested again."""
+        past = [
+            request
+            for request in _decisions_of_past_chapters(self._transaction, run)
+            if _was_passed(request) or request.status == "answered"
+        ]
+        if past:
+            last = max(past, key=lambda request: request.opened_at)
+            description = f"the {last.kind} {last.prompt[:80]!r} (request {last.id})"
+            more = f" and {len(past) - 1} before it" if len(past) > 1 else ""
+            self._warnings[f"this run rests on {description}{more}: earlier chapters do not ask again"] = None
 
     def _must_ask_again(self, record: Recorded) -> bool:
         """Return whether the new run must not inherit the outcome of a request or child run.
@@ -218,6 +232,17 @@ class DecisionReview:
         if run_id:  # without an id, a person has supplied the result
             self._warnings[f"child run {record.name} was deleted, so no approval in it is requested again"] = None
         return False
+
+
+def _mark_for_repetition(record: Recorded) -> None:
+    """Turn the record of a child run into a start without an outcome, which says how to repeat the child.
+
+    An unfinished child is retried ``again``, and a finished one gets a ``fork``; see `retry_fork.retry_child`. The mark
+    is stored in the record, so that it also applies to a retry of the new run.
+    """
+    marked_start = {"runId": _child_id(record), "repeat": "again" if record.completed is None else "fork"}
+    record.begun = (record.begun or record.last)._replace(type="child.started", value=encode(marked_start))
+    record.completed = None
 
 
 def _requests_and_children(history: History) -> list[Recorded]:
@@ -274,6 +299,7 @@ def decided_children(transaction: Transaction, deleted: set[int]) -> list[str]:
 
     runs = list(map(transaction.state, sorted(deleted)))
     retried = {run.key for run in runs if run.successor}
+    # Prefetch only for the runs that are sure to be reviewed, and whose journals are short.
     of_retried_parents = (run for run in runs if run.parent in retried)
     _prefetch(transaction, [run for run in of_retried_parents if run.chapter_length <= SHORT_JOURNAL_EVENTS])
     return [
@@ -383,9 +409,13 @@ def _own_gates_to_copy(
     for gate in _gates_of(transaction, source):
         if not _was_passed(gate):
             yield gate  # a gate that was not passed holds every retry and fork too
-        # A request's id ends in the number of the event that opened it.
-        elif could_decide and int(gate.id.rpartition("-")[2]) <= last_event and not could_decide(gate):
+        elif could_decide and _opening_event_of(gate) <= last_event and not could_decide(gate):
             yield gate
+
+
+def _opening_event_of(request: RequestState) -> int:
+    """Return the number of the event that opened a request, with which the request's id ends."""
+    return int(request.id.rpartition("-")[2])
 
 
 def _gates_to_pass_again(transaction: Transaction, earlier: RunState, could_decide: CouldDecide) -> list[RequestState]:
@@ -402,6 +432,7 @@ def _continued_runs(transaction: Transaction, run: RunState) -> Iterator[RunStat
 
     A first retry gets no copies of passed gates, so those have to be looked up in these runs.
     """
+    # Only a first retry keeps the idempotency keys of its source, and so has another run as its `key_root_id`.
     while run.key_root_id != run.id and (source := _source_of(transaction, run)) is not None:
         yield source
         run = source

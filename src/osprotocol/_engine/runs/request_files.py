@@ -41,4 +41,6 @@ def payload_to_copy(transaction: Transaction, request: RequestState) -> str | No
     Only the files that the request's own run has stored are passed on.
     """
     stored = [digest for digest in digests_in(request.payload) if transaction.rows("find_use", request.run, digest)]
-    return request.payload and with_files(request.payload, dict.fromkeys(stored))
+    if not request.payload:
+        return request.payload
+    return with_files(request.payload, dict.fromkeys(stored))  # No contents are given, since they are stored already.

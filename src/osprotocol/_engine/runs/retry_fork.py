@@ -40,6 +40,8 @@ from osprotocol.errors import AlreadyRetriedError, InvalidTransitionError
 from osprotocol.protocol.run import RunStatus
 
 _UNSUCCESSFUL = (RunStatus.FAILED, RunStatus.CANCELLED)
+_NOTHING_SPENT = "{}"
+"""An empty policy, which a fork passes in place of its source's. Only a retry counts what its source has spent."""
 
 
 class NewRun(NamedTuple):
@@ -175,9 +177,7 @@ def _start_command(
     is_retry = new.kind == "retry"
     # In a run that has ended, `wake_at` is the time of a delayed start that never happened. A retry keeps that time.
     is_delayed = is_retry and state.wake_at is not None and state.wake_at > transaction.now
-    policy = policy_for_successor(
-        state.policy, state.policy if is_retry else "{}"
-    )  # only a retry counts what was spent
+    policy = policy_for_successor(state.policy, state.policy if is_retry else _NOTHING_SPENT)
     return c.Start(
         key=transaction.next_run_key(),
         id=new.id,
@@ -187,12 +187,13 @@ def _start_command(
         input_digest=state.input_digest,
         policy=with_starters(policy, (new.by,)),
         labels=state.labels,
+        # The new run takes over the key of an unsuccessful source, so that a repeated start finds the new run.
         idempotency_key=state.idempotency_key if state.status in _UNSUCCESSFUL else None,
         judged=bool(state.judged),
         origin=_origin(transaction, source, new),
         seed=state.seed,
         start_at=state.wake_at if is_delayed else None,
-        line=state.line and admission.main_queue(state.line),
+        line=state.line and admission.main_queue(state.line),  # The new run has no parent whose slot it could use.
         limit_source=state.limit_source,
         head_start=state.head_start,
         trace_context=after(state.trace_context),
@@ -287,6 +288,7 @@ def retry_child(transaction: Transaction, start: c.Start, previous: PreviousRun)
         raise InvalidTransitionError(previous.run_id, "retry", "deleted")
     events = transaction.journal(earlier.key)
     review = reapproval.DecisionReview(transaction, reapproval.deny_all)
+    # `previous.how` is ``retry``, or else the mark that `reapproval.py` has left: ``again`` or ``fork``.
     is_fork = previous.how == "fork" or (earlier.status is RunStatus.COMPLETED and review.has_decisions(earlier))
     kept = kept_for_fork(events) if is_fork else kept_for_retry(transaction, earlier, events)
     repeats = _repeats_child(transaction, start, previous, earlier)
@@ -311,12 +313,12 @@ def _repeats_child(transaction: Transaction, start: c.Start, previous: PreviousR
 
     It may if it was marked to be repeated, if the earlier child already has a successor, or if its parent repeats work.
     """
-    parent_origin = None
+    has_repeating_parent = False
     # The parent's origin does not matter if this same parent started the earlier child.
-    if start.parent not in (None, earlier.parent):
+    if start.parent is not None and start.parent != earlier.parent:
         parent_origin = decode(transaction.state(start.parent).origin)
-    has_copied_parent = bool(parent_origin and parent_origin.get("repeats"))
-    return previous.how != "retry" or earlier.successor is not None or has_copied_parent
+        has_repeating_parent = bool(parent_origin and parent_origin.get("repeats"))
+    return previous.how != "retry" or earlier.successor is not None or has_repeating_parent
 
 
 def _child_start_command(transaction: Transaction, source: _Source, start: c.Start, *, is_fork: bool) -> c.Start:
@@ -330,7 +332,7 @@ def _child_start_command(transaction: Transaction, source: _Source, start: c.Sta
         **chapters.origin_fields(earlier, repeats=repeats),
         **_origin_fields_for_keys(transaction, source),
     }
-    policy = policy_for_successor(start.policy, "{}" if is_fork else earlier.policy)
+    policy = policy_for_successor(start.policy, _NOTHING_SPENT if is_fork else earlier.policy)
     if start.has_declared_timeout and earlier.has_declared_timeout:
         # As in any retry, the earlier timeout stays, and a worker's code may only lengthen it.
         policy = with_timeout_of(policy, earlier.policy)
@@ -338,5 +340,6 @@ def _child_start_command(transaction: Transaction, source: _Source, start: c.Sta
         origin=encode(origin),
         seed=earlier.seed,
         policy=policy,
+        # An expiry applies only to work that has not begun.
         expires_at=start.expires_at if earlier.started_at is None else None,
     )

@@ -132,7 +132,7 @@ def _may_be_unrepeatable(call: Recorded, *, is_automatic: bool) -> bool:
     The journal does not store that option, but such a step records its start before it executes. An inherited or reused
     record may have lost that start, and so counts too. A wrong True only marks a call that needed no mark.
     """
-    if call.is_start:
+    if call.is_start:  # a `ctx.start`
         return call.run_id is not None  # the started run may execute such a step later
     if call.kind != "step" or call.is_tentative:
         return False
@@ -142,6 +142,7 @@ def _may_be_unrepeatable(call: Recorded, *, is_automatic: bool) -> bool:
     if call.begun is None:
         is_copied = call.code is None or call.last.started_at is None  # so its start event may be missing
         return is_copied
+    # A step whose record begins with a request was in doubt, and a person was asked whether it had its effect.
     return call.begun.type == "request.opened" or _is_at_most_once_start(call.begun)
 
 

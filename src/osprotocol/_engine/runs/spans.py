@@ -4,6 +4,9 @@ A run moves between processes, and a span cannot be continued in another process
 short *start span* is the parent of the later spans, and its context is stored in `RunState.trace_context`. Each chapter
 has a start span of its own. The process that commits a change exports its span after the commit, so a change that was
 rolled back has no span, and none is exported twice.
+
+Until the start span begins, `RunState.trace_context` may hold the context of whatever caused the run. `has_begun` in
+`_tracing/contexts.py` tells the two apart.
 """
 
 from __future__ import annotations
@@ -26,8 +29,8 @@ if TYPE_CHECKING:
     from osprotocol._tracing.tracer import Span, Tracer
 
 _FLUSH_S = 2.0
-"""How long `RunSpans.flush` waits. It is less than `CLEANUP_S`, so that an unresponsive collector leaves time for the
-rest of a shutdown."""
+"""How long `RunSpans.flush` waits. It is less than the time that a shutdown has for cleaning up (`CLEANUP_S`), so that
+an unresponsive collector leaves time for the rest."""
 _FINAL_EVENT_TYPES = ("run.completed", "run.failed", "run.cancelled")
 
 
@@ -76,8 +79,9 @@ class RunSpans:
         if state.origin is not None:
             origin = decode(state.origin)
             verb, attributes["osp.run.source_id"] = origin["kind"], origin["runId"]
-        # A retry or fork that begins in a copied chapter has `chapter` 2, which is not a continuation of its own.
-        if not run.is_new and state.chapter > (1 if state.origin is None else 2):
+        # `state.chapter` is the number of the event that began the current chapter, so it is 1 in the first chapter. A
+        # chapter that a retry or fork has copied from its source is not a continuation of this run.
+        if not run.is_new and state.chapter > 1 and not state.is_copied:
             verb = "continue"
             self._earlier_context_by_key[state.key] = None if run.before is None else run.before.trace_context
         span = tracer.start_run(f"{verb} {state.workflow}", state.trace_context, now, attributes)
@@ -102,14 +106,17 @@ class RunSpans:
         start = self._start_span_by_context.get(state.trace_context)
         if start is not None:
             start.end(self._clock.now())
-        is_new = state.event == len(events)  # the waits in a new run are copies, made by a retry or fork
+        # `state.event` is the number of the run's last event, so a run is new if this commit has all its events.
+        is_new = state.event == len(events)
         # The events before the start of a new chapter belong to the trace of the earlier chapter.
         is_continued = not is_new and any(event.type == CONTINUED for event in events)
         parent = self._earlier_context_by_key.get(state.key) if is_continued else state.trace_context
         for event in events:
             if event.type == CONTINUED:
                 parent = state.trace_context
-            elif parent is not None and has_begun(parent) and (event.type in _FINAL_EVENT_TYPES or not is_new):
+            elif is_new and event.type not in _FINAL_EVENT_TYPES:
+                continue  # The waits in a new run are copies, made by a retry or fork.
+            elif parent is not None and has_begun(parent):
                 self._export_instant_span(tracer, parent, state, event)
 
     def _export_instant_span(self, tracer: Tracer, parent: str, state: RunState, event: Event) -> None:

@@ -88,7 +88,7 @@ class StartCommands:
             self._writer.expect_large()
         started_in = None if caller is None else calling_run_id()
         start = c.Start(
-            key=0,
+            key=0,  # The transaction assigns the key.
             id=self._ids.run_id(self._clock.now()),
             workflow=workflow.name,
             version=workflow.version,
@@ -103,6 +103,7 @@ class StartCommands:
             head_start=(options.head_start_ms or declared.head_start_ms) * US_PER_MS,
             trace_context=None if caller is None else _under_current_span(),
             started_in=started_in,
+            # None if the workflow declares no timeout, and False if the start overrides it.
             has_declared_timeout=None if declared.timeout is None else options.timeout is None,
             format=old_workers.format_of_start(workflow, data, options),
         )
@@ -119,7 +120,7 @@ class StartCommands:
             start = _with_deciding_callbacks(start, options, declared)
         cancel = options.cancel or declared.cancel
         # The stored policy cannot show that a cleanup timeout which equals the default was set explicitly.
-        if cancel is not None and cancel._has_own_ten_seconds:
+        if cancel is not None and cancel._has_own_ten_seconds:  # Ten seconds is the default.
             start = start._replace(has_own_cleanup_timeout=True)
         if limit := options.limit or declared.limit:
             start = _with_limit(start, workflow, data, limit, is_declared=options.limit is None)
@@ -173,6 +174,7 @@ def _labels_of(workflow: Workflow[..., Any], data: bytes, options: RunOptions) -
         return NO_LABELS
     title = None
     if workflow._title is not None:
+        # `names` are the parameters that the title's template uses. Without any, the arguments need not be decoded.
         title = workflow._title.of(decode(data) if workflow._title.names else {})
     user_labels = {**declared.labels, **options.labels}
     inherited = (*declared.inherited_labels, *options.inherited_labels)
@@ -306,7 +308,9 @@ def accept(
         existing = _existing_run(transaction, workflow, start, when_full or _when_full_of(workflow, options))
         if existing is not None:
             command = _add_starters_command(start, existing)
-            return existing if command is None else transaction.apply(existing.key, command).state, False
+            if command is not None:
+                existing = transaction.apply(existing.key, command).state
+            return existing, False
         # If the start time has passed, the run joins its queue in this commit instead of waiting for a timer.
         if start.line is not None and overflow.is_due(start, transaction.now):
             start = start._replace(start_at=None)
@@ -358,9 +362,11 @@ def _find_by_key(transaction: Transaction, start: c.Start, *, may_join: bool) ->
     # Lock before reading, or another process could join a run with this key meanwhile.
     admission.lock(transaction, start.line)
     existing = transaction.find_by_idempotency_key(*keyed)
-    # Only the key is read here, because the joined run may be part of this commit, and so not be stored yet.
-    joined = [] if existing else transaction.keys("find_joined_key", *keyed)
-    return transaction.state_if_any(joined[0]) if joined else existing
+    if existing is not None:
+        return existing
+    # Only the run's key is read here, because the joined run may be part of this commit, and so not be stored yet.
+    joined_keys = transaction.keys("find_joined_key", *keyed)
+    return transaction.state_if_any(joined_keys[0]) if joined_keys else None
 
 
 def _check_same_input(
@@ -371,26 +377,31 @@ def _check_same_input(
     If the digests differ, both inputs are decoded with the workflow's current parameters, so that a new default value
     is no conflict. `unstored` has the first event of the existing run if that run is part of the same commit.
     """
-    digest, earlier_input = existing.input_digest, None
+    digest = existing.input_digest
     # The earlier start with this key joined `existing`, so compare with the input of that start.
     if existing.idempotency_key != start.idempotency_key:
         joined = rows("find_joined_key", (start.workflow, start.idempotency_key))
-        digest = next((str(digest) for _run, digest in joined), start.input_digest)
+        if not joined:
+            return  # This start is the one that joins, so no earlier start has used its key.
+        _run, digest = joined[0]
     if digest == start.input_digest:
         return
     if unsorted_sets.is_former_digest(start, digest):
         return
     # If the earlier start joined a run with another input, only its digest is stored, and there is nothing to decode.
+    earlier_input = None
     if digest == existing.input_digest:
         earlier_input = next((input_in(rows, event) for event in unstored), None) or read_input(rows, existing.key)
-    new_input, problem = expand_placeholder(start.input or ""), ""
+    new_input = expand_placeholder(start.input or "")
+    problem = ""
     try:
         data = new_input if isinstance(new_input, bytes) else new_input.encode()
-        for candidate in filter(None, (data, start.former_input)):
-            if earlier_input is not None and workflow.parameters.is_same(
-                earlier_input, existing.input_digest, candidate
-            ):
-                return
+        # `former_input` is the same input as releases up to 0.3.0 spelled it, if that differs.
+        spellings = filter(None, (data, start.former_input))
+        if earlier_input is not None and any(
+            workflow.parameters.is_same(earlier_input, existing.input_digest, spelling) for spelling in spellings
+        ):
+            return
     except InvalidValueError as error:
         problem = "; ".join(f"{path} {message}" for path, message in error.problems[:1])
     raise IdempotencyConflictError(existing.id, start.workflow, start.idempotency_key or "", problem)

@@ -111,7 +111,17 @@ def _is_expected_soon(transaction: Transaction, run: RunState) -> bool:
 class StepQueue:
     """One queue of a step limit, loaded in a transaction that holds its lock.
 
-    The methods change counts in memory and buffer their writes. The changes are complete only after `fill` and `store`.
+    The methods change counts in memory and buffer their writes. `step_admission.py` calls them in this order:
+
+    1. Any of the methods that ask for a slot or change the queue, once for each command of the transaction.
+    2. `fill`, which wakes the next tries. Only `fill` moves `_front` and sets `_due_at`.
+    3. `store`, which writes the queue's row from `_front`, `_due_at` and `_has_waiting`, and so has to come last.
+
+    A try goes through these states, which `step_writes.py` stores:
+
+    - *Waiting*: it has a `StoredWait` without `reserved_until`. Only these tries are in the order of turns.
+    - *Woken*: its `StoredWait` has `reserved_until`. Until that time, it is in `_reserved_until_by_try` too.
+    - *Holding a slot*: it has a `StepSlot` instead of a `StoredWait`, and counts in `_taken_slots`.
     """
 
     def __init__(self, transaction: Transaction, writes: StepWriteBuffer, queue_name: str) -> None:
@@ -129,17 +139,24 @@ class StepQueue:
         self._limit_name = "" if stored is None else stored.name
         """The name of the limit; empty until a stored row or a call supplies it."""
         self._quota = Quota() if stored is None else Quota(stored.runs, stored.starts, stored.per_ms)
-        self._paused_until = 0 if stored is None else stored.paused_until or 0
-        # The search for the next try begins at `_front`, because PostgreSQL keeps the index entries of deleted rows
-        # until a vacuum. A new queue numbers its turns from the current time, and so begins past the entries of earlier
-        # queues.
+        self._paused_until = 0
+        """No try may begin before this instant, which is in the past if the limit is not paused."""
+        if stored is not None and stored.paused_until is not None:
+            self._paused_until = stored.paused_until
         self._front = QueueOrder(now, 0) if stored is None else QueueOrder(stored.turn, stored.queued_at)
+        """Where the search for the next try begins. No waiting try may sort before it, or it would never be found.
+
+        A search from the beginning would be slow, because PostgreSQL keeps the index entries of deleted rows until a
+        vacuum. A new queue numbers its turns from the current time, and so begins past the entries of earlier queues.
+        """
         self._has_waiting = stored is not None and bool(self._first_waiting(1))
+        """Whether a try may be waiting. `remove` can leave it wrongly True, until `fill` finds the queue empty."""
         self._start_periods_us: list[int] = []
         """For each try that begins under a rate in this transaction, how long its start counts against the rate."""
         self._forced_wakeups = 0
         """How many more tries `fill` must wake even without room; see `force_wakeups`."""
         self._due_at: int | None = None
+        """When `fill` expects room for the try at the front; None if a try must end first, or if none waits."""
 
     # ------------------------------------------------------------------- asking
 
@@ -182,7 +199,10 @@ class StepQueue:
         # A resumed tenant may come back with many tries whose reservations have expired. Only the first goes before the
         # other tenants.
         keeps_turn = had_reservation or (wait is not None and last_turn is None)
-        order = self._front if keeps_turn else QueueOrder((last_turn or self._front.turn) + 1, transaction.now)
+        if keeps_turn:
+            order = self._front
+        else:
+            order = QueueOrder(turn=(last_turn or self._front.turn) + 1, queued_at=transaction.now)
 
         is_paused = self._paused_until > transaction.now
         other_reservations = len(self._reserved_until_by_try) - had_reservation
@@ -205,6 +225,7 @@ class StepQueue:
         if runs is not None and self._taken_slots >= runs:
             return None
         free_slots = _MAX_WAKEUPS if runs is None else min(runs - self._taken_slots, _MAX_WAKEUPS)
+        # If all free slots are reserved, the next has room when the first reservation ends.
         slot_at = now if len(reservation_ends) < free_slots else min(reservation_ends)
         return max(slot_at, self._paused_until, self._rate_allows_at(reservation_ends))
 
@@ -217,6 +238,7 @@ class StepQueue:
         now, period_us = self._transaction.now, self._quota.per_ms * US_PER_MS
         if self._quota.starts is None:
             return now
+        # `until - RESERVATION_US` is the instant when the run was woken.
         ends = (min(until, until - RESERVATION_US + period_us) for until in reservation_ends)
         counted_until = [end for end in ends if end > now]
         # The reservations leave this many starts for the period. If it has had that many, the oldest of them, or a
@@ -266,9 +288,8 @@ class StepQueue:
         """Return the step of the first waiting try, with the limit that it waits for; None if no try waits."""
         self._writes.flush()
         has_key = self._queue_name != step_queue_name(self._limit_name, None)
-        return next(
-            (DeclaredLimit(head.step, self._limit_name, has_key, self._quota) for head in self._first_waiting(1)), None
-        )
+        heads = self._first_waiting(1)
+        return DeclaredLimit(heads[0].step, self._limit_name, has_key, self._quota) if heads else None
 
     def force_wakeups(self, tries: int = 1) -> None:
         """Make `fill` wake this many tries even if there is no room.
@@ -302,11 +323,15 @@ class StepQueue:
                 self._front = QueueOrder(head.turn, head.queued_at)
                 self._due_at = self._next_room_at(list(self._reserved_until_by_try.values()))
                 has_room = self._due_at == self._transaction.now
-                if not (wakeups_left and (has_room or self._forced_wakeups)):
-                    return
+                may_wake = has_room or self._forced_wakeups > 0
+                if not may_wake or wakeups_left == 0:
+                    return  # `head` stays at the front, and `_due_at` says when to try it again.
                 wakeups_left -= 1
-                if self._wake(head):
-                    self._forced_wakeups = max(0, self._forced_wakeups - 1)
+                has_reservation = self._wake(head)
+                # A forced wakeup is used up only by a run that is expected to ask again soon.
+                if has_reservation and self._forced_wakeups > 0:
+                    self._forced_wakeups -= 1
+            # All of these tries were woken. Only a full page can have more tries behind it.
             self._has_waiting = len(heads) == row_limit
         self._due_at = None
         # The queue is empty. Move the front past the turns of the tries that left without being woken.
@@ -339,6 +364,7 @@ class StepQueue:
                 return False
             transaction.apply(head.run, c.WakeStep(head.position, head.step))
             is_expected = _is_expected_soon(transaction, run)
+        # A reservation that ends at once still marks the try as woken.
         until = transaction.now + (RESERVATION_US if is_expected else 0)
         self._writes.execute("reserve_for_step", head.run, head.position, until)
         if is_expected:

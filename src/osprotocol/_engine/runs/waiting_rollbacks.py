@@ -35,7 +35,9 @@ def wake_after_upgrade(transaction: Transaction) -> None:
     """
 
     def has_old_claim(transaction: Transaction, run: int) -> bool:
-        return bool(decode(scalar(transaction.rows("last_claim", run), "{}")).get("format", 0) < FINISHED_WORK)
+        # A claim records the newest format that its worker knew. `FINISHED_WORK` came after 0.5.0.
+        claim = decode(scalar(transaction.rows("last_claim", run), "{}"))
+        return bool(claim.get("format", 0) < FINISHED_WORK)
 
     _wake(transaction, has_old_claim)
 

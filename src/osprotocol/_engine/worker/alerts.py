@@ -152,19 +152,21 @@ class AlertReporter:
 
         def check(reader: Reader) -> list[list[ApproverProblem]]:
             roster = Roster(reader.query, now)
-            return [
-                roster.useless_guards(request)
-                if state.workflow in self._understaffed_workflows
-                else roster.problems(request, state.workflow)
-                for state, request in requests
-            ]
+            problems_per_request = []
+            for state, request in requests:
+                if state.workflow in self._understaffed_workflows:
+                    # Look only for rules that have no effect, and do not count the people again.
+                    problems_per_request.append(roster.useless_guards(request))
+                else:
+                    problems_per_request.append(roster.problems(request, state.workflow))
+            return problems_per_request
 
         def emit(problems_per_request: list[list[ApproverProblem]] | None, _: BaseException | None) -> None:
             # If the read has failed, there are no results, and nothing is reported.
             for (state, request), problems in zip(requests, problems_per_request or (), strict=False):
                 for problem in problems:
                     self._alerts.weak_request(state.id, request.id, state.workflow, *problem)
-                    if problem.kind in ("quorum", "accounts"):
+                    if problem.kind in ("quorum", "accounts"):  # Too few people may answer.
                         self._understaffed_workflows.add(state.workflow)
 
         self._worker.readers.read_later(check, emit)
@@ -172,11 +174,13 @@ class AlertReporter:
     async def check(self, *, is_oldest: bool = True) -> None:
         """Report each lane that has ready runs and no live worker, unless the last check was too recent.
 
-        Only the oldest worker does this, to avoid duplicate alerts; `watches_queues` is the exception.
+        This is part of the periodic check of `Membership`. Only the oldest worker reports, to avoid duplicate alerts;
+        `watches_queues` is the exception.
         """
         worker, now = self._worker, self._worker.clock.now()
         interval_us = _WATCH_EVERY_US if self.watches_queues else _CHECK_EVERY_US
-        if now - self._checked_at < interval_us or not (is_oldest or self.watches_queues):
+        is_responsible = is_oldest or self.watches_queues
+        if not is_responsible or now - self._checked_at < interval_us:
             return
         self._checked_at = now
         with self._errors.guard("cannot look for runs that no worker can execute"):
@@ -201,7 +205,8 @@ def _has_rules(request: RequestState) -> bool:
     if not request.is_open or request.kind not in ("approval", "input"):
         return False
     rules = parse_rules(request.rules)
-    return request.approvers != "[]" or request.required > 1 or rules.four_eyes or bool(rules.not_by)
+    has_approvers = request.approvers != "[]"  # The column is JSON.
+    return has_approvers or request.required > 1 or rules.four_eyes or bool(rules.not_by)
 
 
 def _is_affected(request: RequestState, events: list[Event]) -> bool:
@@ -219,15 +224,19 @@ def _find_unserved_lanes(reader: Reader, worker_key: int | None, now: int) -> di
     live_peers = list(map(Peer._make, reader.rows_for_display("living_workers")))
     is_oldest = bool(live_peers) and live_peers[0].key == worker_key
     served_workflows = {name for peer in live_peers for name in codes_in(peer.workflows)}
-    unserved_by_lane, name = dict[str, _UnservedLane](), ""
+    unserved_by_lane: dict[str, _UnservedLane] = {}
+    lane = ""  # This sorts before the name of every lane.
     # Each query skips to the first run of the next lane, so the cost does not grow with the backlog.
-    while rows := reader.rows("next_ready_lane", (name,)):
-        name, run_id, ready_at = rows[0]
-        run = reader.find(run_id) if name not in served_workflows else None
-        if run is not None and not has_worker(reader, run):
-            queue = unserved_queue(reader, run)
-            if queue is not None or (is_oldest and ready_at < now - _UNCLAIMED_GRACE_US):
-                unserved_by_lane[name] = _UnservedLane(
-                    run.workflow, scalar(reader.rows("count_ready", (name,))), run_id, queue
-                )
+    while rows := reader.rows("next_ready_lane", (lane,)):
+        lane, run_id, ready_at = rows[0]
+        if lane in served_workflows:
+            continue
+        run = reader.find(run_id)
+        if run is None or has_worker(reader, run):
+            continue
+        queue = unserved_queue(reader, run)
+        is_past_grace = ready_at < now - _UNCLAIMED_GRACE_US
+        if queue is not None or (is_oldest and is_past_grace):
+            ready_count = scalar(reader.rows("count_ready", (lane,)))
+            unserved_by_lane[lane] = _UnservedLane(run.workflow, ready_count, run_id, queue)
     return unserved_by_lane

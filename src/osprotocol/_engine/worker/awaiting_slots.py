@@ -58,10 +58,13 @@ class AwaitingSlots:
         if changes := await worker.readers.read_small(partial(_changed_waits, worker_key=worker.key, waits=long_waits)):
             await worker.writer.execute(partial(_store_waits, changes=changes))
         self._may_have_stored_waits = bool(long_waits)
-        return await worker.readers.read(partial(_describe_deadlocked, slots=list(long_waits))) if long_waits else {}
+        if not long_waits:
+            return {}
+        return await worker.readers.read(partial(_describe_deadlocked, slots=list(long_waits)))
 
     def _awaited_runs_by_slot(self) -> dict[StepSlot, list[str]]:
         """Return, for each held slot whose step waits indefinitely, the ids of the runs that it waits for."""
+        # `is_held_by_slot` also lists slots that were only asked for; see `step_limits.py`.
         held_slots = [slot for slot, is_held in self._worker.step_limits.is_held_by_slot.items() if is_held]
         if not held_slots:
             return {}
@@ -77,9 +80,9 @@ class AwaitingSlots:
             if not all(map(_waits_indefinitely, steps)):
                 continue
             slots = [slot_by_step.get((step.run.key, step.run.epoch, step.position)) for step in steps]
-            if all(slots):
+            if all(slots):  # A step without a slot has no row for its wait, so then none of the run's is stored.
                 waits |= {slot: list(step.awaited) for slot, step in zip(slots, steps, strict=True) if slot}
-            elif steps[0].run.workflow._is_task and timeout_at(steps[0].run.state) is None:
+            elif steps[0].run.workflow._is_task and timeout_at(steps[0].run.state) is None:  # A task has only one step.
                 # A relay: a task without a slot or a timeout, which only waits for other runs.
                 awaited_by_relay[run_id] = list(steps[0].awaited)
         return {slot: _resolve_relays(awaited, awaited_by_relay) for slot, awaited in waits.items()}

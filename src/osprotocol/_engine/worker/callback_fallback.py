@@ -5,6 +5,9 @@ runs can also cause an event, for example by cancelling a run, and a worker that
 So the client polls until a worker has *claimed* the event in the table ``hooks``, and calls the callbacks itself if no
 worker is left that could. `Callbacks` claims the event before any call, so a wrong guess about a worker never causes a
 second call.
+
+The store's `Liveness` has two answers about a worker: `is_alive` means that it is not known to be dead, and
+`is_surely_alive` that there is recent proof of life.
 """
 
 from __future__ import annotations
@@ -23,13 +26,16 @@ from osprotocol._runtime.peers import Peer
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
 
-_POLL_S, _CLOSING_POLL_S = 0.25, 0.02
+_POLL_S = 0.25
+_CLOSING_POLL_S = 0.02
 _MAX_SILENCE_S = 5.0
 """How long to wait for proof that a worker is alive: three heartbeats. A client that has just connected cannot tell a
 dead worker from a live one any sooner."""
-_MAX_WATCH_S, _MAX_CLOSING_WATCH_S = 600.0, 4.0
-"""How long an event is watched, normally and while the client closes. After that, it is left for good to a worker that
-is surely alive, or else handled here. A killed worker can seem surely alive for two more heartbeats."""
+_MAX_WATCH_S = 600.0
+"""How long an event is watched. After that, it is left for good to a worker that is surely alive, or else handled here.
+A killed worker can seem surely alive for two more heartbeats."""
+_MAX_CLOSING_WATCH_S = 4.0
+"""Replaces `_MAX_WATCH_S` while the client closes."""
 
 
 @dataclass
@@ -102,6 +108,7 @@ class CallbackFallback:
         is_checked = False
         with self._host.writer.errors.guard("cannot see whether a worker calls a callback"):
             self._host.store.follow()  # The store sees heartbeats only while it follows other processes.
+            # The queries of `read`, listed so that they can share one round trip.
             needs = [("living_workers", ()), *(("claimed_hook", (key,)) for key in keys)]
             peers, claimed_numbers = await self._host.readers.read_small(read, needs)
             for key, claimed_number in zip(keys, claimed_numbers, strict=True):
@@ -115,28 +122,31 @@ class CallbackFallback:
         `claimed_number` is the number of the run's last claimed event: 0 if none was claimed, and None if the run no
         longer exists.
         """
-        calls = self._events_by_run.pop(key, [])
+        watched_events = self._events_by_run.pop(key, [])
         if claimed_number is None:
             return  # The run was deleted, together with the record of which events were claimed.
-        for call in calls:
-            action = "forget" if call.event.number <= claimed_number else self._choose_action(call, peers)
-            # An event must not overtake an earlier event of its run that is still being watched.
+        for watched in watched_events:
+            action = "forget" if watched.event.number <= claimed_number else self._choose_action(watched, peers)
+            # An event must not overtake an earlier event of its run that this loop has put back.
             is_behind_another = key in self._events_by_run
             if action == "wait" or is_behind_another:
-                self._events_by_run.setdefault(key, []).append(call)
+                self._events_by_run.setdefault(key, []).append(watched)
             elif action == "take":
-                call.call_locally()
+                watched.call_locally()
 
-    def _choose_action(self, call: _WatchedEvent, peers: list[Peer]) -> Literal["take", "wait", "forget"]:
-        """Return what to do about an unclaimed event: ``take`` it, ``wait``, or ``forget`` it and rely on a worker."""
+    def _choose_action(self, watched: _WatchedEvent, peers: list[Peer]) -> Literal["take", "wait", "forget"]:
+        """Update what `watched` knows of the workers, and return what to do about its unclaimed event.
+
+        The result is to ``take`` the event here, to ``wait``, or to ``forget`` it and rely on a worker.
+        """
         liveness, now_s = self._host.store.liveness, loop_s(self._host.loop)
         live_keys = {
-            peer.key for peer in peers if peer.handles_callbacks_of(call.state) and liveness.is_alive(peer.key)
+            peer.key for peer in peers if peer.handles_callbacks_of(watched.state) and liveness.is_alive(peer.key)
         }
-        call.worker_keys = live_keys if call.worker_keys is None else call.worker_keys & live_keys
-        is_last_check = now_s - call.added_s >= self._max_watch_s
-        if any(map(liveness.is_surely_alive, call.worker_keys)):
-            call.worker_seen_s = now_s
+        watched.worker_keys = live_keys if watched.worker_keys is None else watched.worker_keys & live_keys
+        is_last_check = now_s - watched.added_s >= self._max_watch_s
+        if any(map(liveness.is_surely_alive, watched.worker_keys)):
+            watched.worker_seen_s = now_s
             return "forget" if is_last_check else "wait"
-        may_be_alive = call.worker_keys and now_s - call.worker_seen_s < _MAX_SILENCE_S
+        may_be_alive = watched.worker_keys and now_s - watched.worker_seen_s < _MAX_SILENCE_S
         return "wait" if may_be_alive and not is_last_check else "take"

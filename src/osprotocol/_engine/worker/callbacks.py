@@ -51,6 +51,9 @@ from osprotocol.protocol.run import RunOptions, RunStatus
 from osprotocol.protocol.snapshot import ErrorInfo
 from osprotocol.workflow import Workflow, any_has_functions, known_workflows
 
+_MAX_MESSAGE_CHARACTERS = 1_000
+"""How much of the message of a callback's error the journal stores."""
+
 
 class Callbacks:
     """Queues and calls the functions in `RunOptions` for one engine.
@@ -95,7 +98,8 @@ class Callbacks:
                 if event.status is None:
                     continue
                 if start_options is not None:
-                    self._put(change.state.id, partial(self._call_for_event, start_options, False, change.state, event))
+                    call = partial(self._call_for_event, start_options, change.state, event, is_declared=False)
+                    self._put(change.state.id, call)
                 if declared_options is not None and _has_callback_for(declared_options, event.status):
                     self._put_declared(declared_options, change.state, event)
             if change.state.is_final and start_options is not None:
@@ -104,19 +108,21 @@ class Callbacks:
 
     def _put_declared(self, options: RunOptions, state: RunState, event: Event) -> None:
         """Queue a workflow's declared callbacks for an event, or, in a mere client, leave them to the workers first."""
-        call = partial(self._call_for_event, options, True, state, event)
+        call = partial(self._call_for_event, options, state, event, is_declared=True)
         is_worker = self._host.key is not None
         if is_worker:
             self._put(state.id, call)
         else:
-            self._put(
-                state.id, partial(self.fallback.add, state, event, call_locally=partial(self._put, state.id, call))
-            )
+            call_locally = partial(self._put, state.id, call)
+            self._put(state.id, partial(self.fallback.add, state, event, call_locally))
 
     def _declared_options(self, workflow: Workflow[..., Any] | None, queue: str | None) -> RunOptions | None:
         """Return a workflow's options if they have callbacks that this process should call; otherwise None."""
-        is_ours = workflow is not None and workflow.options.has_functions and self._serves(workflow, queue)
-        return workflow.options if workflow is not None and is_ours and not self.is_secondary() else None
+        if workflow is None or not workflow.options.has_functions:
+            return None
+        if not self._serves(workflow, queue) or self.is_secondary():
+            return None
+        return workflow.options
 
     @property
     def has_runs_with_functions(self) -> bool:
@@ -193,26 +199,26 @@ class Callbacks:
                 value = variables.run(function, *args)
             finally:
                 callback_by_thread.pop(threading.get_ident(), None)
-            return (
-                await django_connections.await_and_close_connections(variables, value)
-                if inspect.isawaitable(value)
-                else value
-            )
+            if inspect.isawaitable(value):
+                return await django_connections.await_and_close_connections(variables, value)
+            return value
         except Exception as error:  # noqa: BLE001 - the user's code may raise anything
-            log_fields = {} if state is None else {"run_id": state.id, "workflow": state.workflow}
-            summary = redact_text(summary_of(error), fully=True)
-            log_redacted(logging.WARNING, "callback %s failed: %s", (name, summary), log_fields, redacted_copy(error))
-            info = error_info(error)
-            detail = encode({"callback": name, "error": info["type"], "message": info["message"][:1_000],
-                           "traceback": traceback_of(error)})  # fmt: skip
-            self._host.writer.execute_nowait(
-                lambda transaction: transaction.apply(key, c.Note("callback.error", detail))
-            )
-            if state is not None:
-                now = self._host.clock.now()
-                tally = Tally("callback", state.workflow, now, now, reason=f"{name} raised {info['type']}")
-                self._host.writer.execute_nowait(lambda _: Grouped(add_tallies, tally))
+            self._report_error(key, name, state, error)
             return None
+
+    def _report_error(self, key: int, name: str, state: RunState | None, error: Exception) -> None:
+        """Log the error of the callback `name`, record it in the journal of the run `key`, and count it."""
+        log_fields = {} if state is None else {"run_id": state.id, "workflow": state.workflow}
+        summary = redact_text(summary_of(error), fully=True)
+        log_redacted(logging.WARNING, "callback %s failed: %s", (name, summary), log_fields, redacted_copy(error))
+        info = error_info(error)
+        message = info["message"][:_MAX_MESSAGE_CHARACTERS]
+        detail = encode({"callback": name, "error": info["type"], "message": message, "traceback": traceback_of(error)})
+        self._host.writer.execute_nowait(lambda transaction: transaction.apply(key, c.Note("callback.error", detail)))
+        if state is not None:
+            now = self._host.clock.now()
+            tally = Tally("callback", state.workflow, now, now, reason=f"{name} raised {info['type']}")
+            self._host.writer.execute_nowait(lambda _: Grouped(add_tallies, tally))
 
     def enqueue(self, run_id: str, key: int, name: str, function: Callable[[], Any]) -> None:
         """Queue a call of one of a run's functions, behind the run's calls that are already queued."""
@@ -234,7 +240,7 @@ class Callbacks:
         """Wait for the queued callbacks, and cancel the calls that remain at the timeout."""
         deadline_s = loop_s(self._host.loop) + timeout_s
         await self._wait_for_runners(timeout_s)
-        remaining_s = deadline_s - loop_s(self._host.loop)
+        remaining_s = deadline_s - loop_s(self._host.loop)  # The fallback's own wait does not count against it.
         await self.fallback.close()
         # Closing the fallback may have queued calls that no worker was left to make.
         await self._wait_for_runners(remaining_s)
@@ -262,7 +268,7 @@ class Callbacks:
         finally:
             del self._queue_by_run[run_id], self._runner_by_run[run_id]
 
-    async def _call_for_event(self, options: RunOptions, is_declared: bool, state: RunState, event: Event) -> None:
+    async def _call_for_event(self, options: RunOptions, state: RunState, event: Event, *, is_declared: bool) -> None:
         """Call the functions in `options` that an event triggers.
 
         If the options are declared by the workflow, nothing is called unless this process is the first to claim the
@@ -320,7 +326,8 @@ def _callbacks_for_event(
         yield "on_failed", options.on_failed, (failed_error(state.id, state.attempt, ErrorInfo(**decode(event.value))),)
     if event.status is RunStatus.CANCELLED and options.cancel is not None and options.cancel.after_cancel is not None:
         function = options.cancel.after_cancel
-        yield "after_cancel", function, (state.cancel_reason,) if _takes_argument(function) else ()
+        arguments = (state.cancel_reason,) if _takes_argument(function) else ()
+        yield "after_cancel", function, arguments
 
 
 def _takes_argument(function: Callable[..., Any]) -> bool:

@@ -76,7 +76,7 @@ class Capacity:
     def __init__(self, host: Host, on_room: Callable[[], None], is_in_the_way: Callable[[Attempt], bool]) -> None:
         self._host = host
         self._on_room = on_room
-        self._should_make_way = is_in_the_way
+        self._is_in_the_way = is_in_the_way
         self.scarce_pools: dict[str | None, Slots] = {}
         self.pool_by_crowded_workflow: dict[str, Slots] = {}
         self.workflow_by_run: dict[int, str] = {}
@@ -86,13 +86,13 @@ class Capacity:
         self._waits_at_last_check: set[Wait] = set()
         """The first wait of each run that was waiting for a slot at the last check."""
         self._is_check_scheduled = False
-        """Whether a check is scheduled."""
 
     def watch(self, concurrency: int) -> None:
         """Subscribe to the worker's pools, and mark those with fewer slots than `concurrency` as scarce."""
         for name, slots in (("threads", self._host.threads.slots), ("processes", self._host.processes.slots)):
-            slots.watch(partial(self._on_wait, name, slots), self._on_step_end if slots.size < concurrency else None)
-            if slots.size < concurrency:
+            is_scarce = slots.size < concurrency
+            slots.watch(partial(self._on_wait, name, slots), self._on_step_end if is_scarce else None)
+            if is_scarce:
                 self.scarce_pools[name] = slots
 
     def may_lack_room(self, workflow: Workflow[..., Any]) -> bool:
@@ -117,27 +117,26 @@ class Capacity:
         slots = self.pool_by_crowded_workflow.get(name) or self.scarce_pools.get(pool)
         if slots is None:
             return True
-        room_key = slots if pool else name
-        if room_key not in room and pool:
-            running_tasks = [
-                task_name
-                for task_name in list(self.workflow_by_run.values())
-                if task_name in workflows and workflows[task_name]._pool == pool
-            ]
-            # One slot that workflows hold still counts as room, so that one task may wait. Otherwise a long map, which
-            # keeps all slots busy, would starve every task.
-            workflow_slots = max(0, self._slots_held_by_workflows(slots) - 1)
-            room[room_key] = (slots.size - workflow_slots) * _WORK_PER_SLOT_US - sum(
-                self._expected_us_by_task.get(task_name, _WORK_PER_SLOT_US) for task_name in running_tasks
-            )
-        elif room_key not in room:
-            # A crowded workflow may have one waiting run, which keeps its turn in the pool.
-            is_waiting = any(claim.workflow.name == name for claim in slots.waits_by_run())
-            room[room_key] = 0 if is_waiting else max(slots.free, 1) * _WORK_PER_SLOT_US
+        room_key = slots if pool else name  # All tasks of a pool share its room. A crowded workflow has its own.
+        if room_key not in room:
+            room[room_key] = self._room_for_tasks(pool, slots) if pool else _room_for_crowded_workflow(name, slots)
         if room[room_key] <= 0:
             return False
-        room[room_key] -= self._expected_us_by_task.get(name, _WORK_PER_SLOT_US) if books else 0
+        if books:
+            room[room_key] -= self._expected_us_by_task.get(name, _WORK_PER_SLOT_US)
         return True
+
+    def _room_for_tasks(self, pool: str, slots: Slots) -> int:
+        """Return the microseconds of work that the claimed tasks and the steps of workflows leave free in a pool."""
+        workflows = known_workflows()
+        claimed_tasks = [
+            name for name in list(self.workflow_by_run.values()) if name in workflows and workflows[name]._pool == pool
+        ]
+        # One slot that workflows hold still counts as room, so that one task may wait. Otherwise a long map, which
+        # keeps all slots busy, would starve every task.
+        workflow_slots = max(0, self._slots_held_by_workflows(slots) - 1)
+        booked_us = sum(self._expected_us_by_task.get(name, _WORK_PER_SLOT_US) for name in claimed_tasks)
+        return (slots.size - workflow_slots) * _WORK_PER_SLOT_US - booked_us
 
     def expect_slow_tasks(self) -> bool:
         """Forget the expected durations, so that each task books a whole slot. Return whether there were any."""
@@ -155,9 +154,9 @@ class Capacity:
         """
         if claim.workflow._pool:
             name, took_us = claim.workflow.name, self._host.clock.now() - started_at
-            self._expected_us_by_task[name] = min(
-                _WORK_PER_SLOT_US, max(took_us, self._expected_us_by_task.get(name, _WORK_PER_SLOT_US) * 7 // 8, 1)
-            )
+            decayed_us = self._expected_us_by_task.get(name, _WORK_PER_SLOT_US) * 7 // 8
+            # A task books at least a microsecond, and at most a whole slot.
+            self._expected_us_by_task[name] = min(_WORK_PER_SLOT_US, max(took_us, decayed_us, 1))
             slots = self.scarce_pools.get(claim.workflow._pool)
             if slots is not None and slots.size <= _FEW_SLOTS and not slots.free:
                 # Commit on a thread, because the next task is about to begin on the event loop.
@@ -168,7 +167,7 @@ class Capacity:
     def _on_wait(self, name: str, slots: Slots) -> None:
         """Mark a pool as scarce, because a step has begun to wait for it."""
         self.scarce_pools[name] = slots
-        slots.watch(slots.on_wait, self._on_step_end)
+        slots.watch(slots.on_wait, self._on_step_end)  # This keeps the first callback, and adds the second.
         self._check_later()
 
     def _check_later(self) -> None:
@@ -177,36 +176,56 @@ class Capacity:
             self._host.loop.call_later(_CHECK_INTERVAL_S, self._release_waiting_runs, context=Context())
 
     def _release_waiting_runs(self) -> None:
-        """Release the runs that have waited for a slot since the last check, and update `pool_by_crowded_workflow`.
+        """Make the periodic check: release the runs that wait too long, and update `pool_by_crowded_workflow`."""
+        self._is_check_scheduled = False
+        # A workflow stays crowded only while its pool is full.
+        self.pool_by_crowded_workflow = {
+            name: slots for name, slots in self.pool_by_crowded_workflow.items() if not slots.free
+        }
+        earlier_waits = self._waits_at_last_check
+        self._waits_at_last_check = set()
+        for slots in self.scarce_pools.values():
+            self._release_from_pool(slots, earlier_waits)
+        if self._waits_at_last_check or self.pool_by_crowded_workflow:
+            self._check_later()
+        self._on_room()
+
+    def _release_from_pool(self, slots: Slots, earlier_waits: set[Wait]) -> None:
+        """Release the runs that have waited for a pool since the last check, which saw `earlier_waits`.
 
         The first such run of each workflow stays, so that the workflow gets its turn in the pool. A task needs no turn
         if only tasks use its pool.
         """
-        self._is_check_scheduled = False
-        self.pool_by_crowded_workflow = {
-            name: slots for name, slots in self.pool_by_crowded_workflow.items() if not slots.free
-        }
-        earlier_waits, self._waits_at_last_check = self._waits_at_last_check, set()
-        for slots in self.scarce_pools.values():
-            workflows_with_waiter, has_only_tasks = set[str](), not self._slots_held_by_workflows(slots)
-            for claim, waits in slots.waits_by_run().items():
-                self._waits_at_last_check.add(waits[0])
-                if waits[0] not in earlier_waits or claim.is_over:  # Branches may outlast code that has failed.
-                    continue
-                attempt, name, pool = self._host.attempts[claim.key], claim.workflow.name, claim.workflow._pool
-                if pool:
-                    # A task has had to wait, so the estimates were too low.
-                    self._expected_us_by_task.clear()
-                # The first condition means that every busy branch of the run is waiting for a slot.
-                if attempt.scheduler.busy == len(waits) and self._should_make_way(attempt):
-                    if not pool:
-                        self.pool_by_crowded_workflow[name] = slots
-                    if (name in workflows_with_waiter or (pool and has_only_tasks)) and _can_move(attempt):
-                        attempt.eviction.park_now(keeps_place=True)
-                    workflows_with_waiter.add(name)
-        if self._waits_at_last_check or self.pool_by_crowded_workflow:
-            self._check_later()
-        self._on_room()
+        workflows_with_waiter = set[str]()
+        has_only_tasks = not self._slots_held_by_workflows(slots)
+        for claim, waits in slots.waits_by_run().items():
+            self._waits_at_last_check.add(waits[0])
+            if waits[0] not in earlier_waits or claim.is_over:  # Branches may outlast code that has failed.
+                continue
+            attempt = self._host.attempts[claim.key]
+            name, is_task = claim.workflow.name, bool(claim.workflow._pool)
+            if is_task:
+                # A task has had to wait, so the estimates were too low.
+                self._expected_us_by_task.clear()
+            are_all_branches_waiting = attempt.scheduler.busy == len(waits)
+            if not (are_all_branches_waiting and self._is_in_the_way(attempt)):
+                continue
+            if not is_task:
+                self.pool_by_crowded_workflow[name] = slots
+            needs_no_turn = name in workflows_with_waiter or (is_task and has_only_tasks)
+            if needs_no_turn and _can_move(attempt):
+                attempt.eviction.park_now(keeps_place=True)
+            workflows_with_waiter.add(name)
+
+
+def _room_for_crowded_workflow(name: str, slots: Slots) -> int:
+    """Return the microseconds of work that a crowded workflow may book in the pool for which its runs have waited.
+
+    The workflow may have one waiting run, which keeps its turn in the pool. So it has room even if no slot is free.
+    """
+    if any(claim.workflow.name == name for claim in slots.waits_by_run()):
+        return 0
+    return max(slots.free, 1) * _WORK_PER_SLOT_US
 
 
 def _can_move(attempt: Attempt) -> bool:
@@ -214,4 +233,5 @@ def _can_move(attempt: Attempt) -> bool:
     if attempt.eviction.is_ending or attempt.pending_work.has_work_besides_slots:
         return False
     state = attempt.claim.state
-    return state.event - state.chapter < SHORT_JOURNAL_EVENTS
+    events_in_chapter = state.event - state.chapter
+    return events_in_chapter < SHORT_JOURNAL_EVENTS

@@ -50,7 +50,7 @@ def record_claim(
         run.key, c.Claim(owner, workflow.code, workflow._source_version, workflow.options.timeout)
     )
     # Even if the run started with this version, an earlier claim may have moved it to another.
-    may_move_back = workflow.version and run.epoch
+    may_move_back = workflow.version and run.epoch  # The epoch is 0 before the first claim.
     if may_move_back or is_other_version(run, workflow):
         new_code.log_version_change(transaction, decision.state, workflow.version, events)
     return decision

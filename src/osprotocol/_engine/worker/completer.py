@@ -4,9 +4,12 @@
 consent of ``before_cancel``. It calls the user's functions that have a say, such as ``should_retry``, and sends the
 lifecycle command. If that commit fails, the run is released, and a later pass reaches the same end again.
 
-Code that ends without having made every recorded call has changed. `Attempt.stop_if_unclaimed` then stops the run, and
-no end is recorded. *Halted* code has run out of time inside a saga: it starts nothing more, and only the saga's undos
-still execute.
+If the code ends while the journal has a call that it has not made again (an *unclaimed* record), the code has changed.
+`Attempt.stop_if_unclaimed` then stops the run and returns True, and no end is recorded. *Halted* code has run out of
+time inside a saga: it starts nothing more, and only the saga's undos still execute.
+
+The *causes* of an error are the positions of the operations whose failures led to it. An error that the workflow's own
+code raised has none.
 """
 
 from __future__ import annotations
@@ -84,8 +87,8 @@ class Completer:
             return
         try:
             # A task returns the result of its only step, which is serialized already.
-            data, value = attempt.task_result or (None, None)
-            if data is None or value is not result:
+            data, step_result = attempt.task_result or (None, None)
+            if data is None or step_result is not result:
                 data, _ = attempt.claim.workflow.output.dump(result, partial(report_losses, attempt))
         except OSProtocolError as error:
             self._tasks.spawn(self.end_with_error(attempt, error))
@@ -104,25 +107,27 @@ class Completer:
         """Record what an exception from the code means: a cancel, the end of a chapter, or a failure."""
         if isinstance(error, Unwind):
             return  # The store has failed, or this worker no longer owns the run.
+        # Code that has received the cancel may skip recorded calls, so this comes before the check for them.
         if attempt.cancellation.is_delivered:
             self._end_cancelled(attempt, error)
             return
         if attempt.stop_if_unclaimed(f"it raised {summary_of(error)}"):
             return
-        if attempt.claim.state.cancel == "cancelling":
+        if attempt.claim.state.cancel == "cancelling":  # The code has ended before the cancel reached it.
             self._end_cancelled(attempt, error)
             return
         if isinstance(error, ChapterEnded):
             self._end_chapter(attempt, error)
             return
         if isinstance(error, ApprovalRejectedError):
-            self._finish(
-                attempt, c.EndCancelled(attempt.claim.epoch, error.reason or f"approval {error.outcome}", None)
-            )
+            reason = error.reason or f"approval {error.outcome}"
+            self._finish(attempt, c.EndCancelled(attempt.claim.epoch, reason, None))
+            return
         # After a crash, a step may have been cut off. The run may have to stop for that first, because a retry could
         # take another path and give the step another idempotency key.
-        elif not (attempt.history.crashes and attempt.stop_before_failure()):
-            await self._fail(attempt, error)
+        if attempt.history.crashes and attempt.stop_before_failure():
+            return
+        await self._fail(attempt, error)
 
     async def _fail(self, attempt: Attempt, error: BaseException) -> None:
         """Fail an attempt, and let the run retry if its rules allow.
@@ -134,7 +139,7 @@ class Completer:
         # Without `causes`, the workflow's own code raised the error, and not a step.
         if isinstance(error, RetryLater) and error.pause_limit and not causes:
             failure = error = _misplaced_pause_error(attempt, error)
-        is_retryable = None
+        is_retryable = None  # It stays None unless it is needed here, because asking may call ``should_retry``.
         if replayed := replayed_failures(attempt, causes):
             is_retryable = await self._is_retryable(attempt, failure)
             if is_retryable and await self._plan_again(attempt, failure, replayed):
@@ -249,7 +254,7 @@ class Completer:
                 # `record_failure` will read the long journal, which must not block the event loop.
                 self._host.writer.expect_large()
             attempt.write_buffer.transact(partial(record_failure, attempt.claim.key, command, causes), done)
-        elif type(command) is c.EndCancelled and command.unfinished is not None:
+        elif type(command) is c.EndCancelled and command.unfinished is not None:  # A cleanup did not finish.
             attempt.write_buffer.transact(end_and_report, done)
         else:
             attempt.write_buffer.send_last(command, done)
@@ -281,8 +286,10 @@ class Completer:
         Pass `is_retryable` if `_is_retryable` was called already, so that ``should_retry`` is not called twice.
         """
         claim = attempt.claim
+        # `retry_attempts` counts the retries, and `attempt` counts from 1. So with 2 retries, attempt 3 is the last.
         has_attempts_left = parse_policy(claim.state.policy).retry_attempts >= claim.state.attempt
         if isinstance(error, RetryLater):
+            # The error's text, which is logged next, says so if no retries are left.
             error._is_last = not has_attempts_left
         self._log_error(attempt, f"attempt {claim.state.attempt}", error)
         if has_attempts_left and is_retryable is None:
@@ -294,7 +301,8 @@ class Completer:
             )
         after_ms = _requested_delay_ms(attempt, error)
         info = encode(_stored_error_info(error, after_ms))
-        command = c.Fail(claim.epoch, info, will_retry, self._host.ids.fraction(), traceback=traceback_of(error))
+        jitter = self._host.ids.fraction()
+        command = c.Fail(claim.epoch, info, will_retry, jitter, traceback=traceback_of(error))
         # A delay that the run itself requested replaces the backoff. One that a step or child run requested is only a
         # minimum.
         if _has_requested_retry(attempt, error):
@@ -375,21 +383,27 @@ class Completer:
         error = RunTimedOutError(attempt.claim.id, timeout_ms, attempt.claim.state.attempt)
         command = await self._build_fail_command(attempt, error)
         is_cleaning_up = attempt.cancellation.is_cleaning_up and not attempt.barrier.is_paused
-        if not (is_cleaning_up or attempt.claim.is_over):
-            self._logs.flush()
-            for parts in filter(None, [step.parts for step in self._host.running.of_run(attempt.claim.key)]):
-                self._host.running.parts.discard(parts)
-            _unwind_and_fail(attempt, command._replace(is_timeout=True), on_recorded)
+        if is_cleaning_up or attempt.claim.is_over:
+            return
+        self._logs.flush()
+        for parts in [step.parts for step in self._host.running.of_run(attempt.claim.key) if step.parts]:
+            self._host.running.parts.discard(parts)
+        _unwind_and_fail(attempt, command._replace(is_timeout=True), on_recorded)
 
 
 def _unwind_and_fail(attempt: Attempt, command: c.Fail, done: Callable[[Operation], None]) -> None:
     """Unwind the code and fail the attempt. Its retry keeps all recorded results, unless a saga has rolled back."""
     report_running_steps(attempt)
-    if attempt.sagas is None and attempt.claim.state.format < SAGAS:
+    if not _uses_sagas(attempt):
         attempt.eviction.leave(command, done)
         return
     attempt.eviction.leave(None)
     attempt.write_buffer.transact(partial(record_failure, attempt.claim.key, command, ()), done)
+
+
+def _uses_sagas(attempt: Attempt) -> bool:
+    """Return whether this pass has entered a saga, or an earlier one may have, which raises the run's format."""
+    return attempt.sagas is not None or attempt.claim.state.format >= SAGAS
 
 
 def _halt_for_rollback(attempt: Attempt) -> bool:
@@ -398,12 +412,14 @@ def _halt_for_rollback(attempt: Attempt) -> bool:
     Returns:
         Whether the failure must wait. `Worker.end_halted` checks the timeout again after the rollback.
     """
-    if attempt.sagas is None and attempt.claim.state.format < SAGAS:
+    if not _uses_sagas(attempt):
         return False
     if attempt.claim.phase is Phase.LOADING:
         return True  # The timeout is checked again once the journal has been read.
-    may_reach_block = not attempt.cursor.is_caught_up and attempt.history.has_open_saga
-    if not (may_reach_block or (attempt.sagas is not None and attempt.sagas.has_open_block)):
+    # A replay that is still under way will enter the saga that the journal shows as open.
+    may_reach_saga = not attempt.cursor.is_caught_up and attempt.history.has_open_saga
+    is_in_saga = attempt.sagas is not None and attempt.sagas.has_open_block
+    if not (may_reach_saga or is_in_saga):
         return False
     from osprotocol._runtime.operations.sagas.supervisor import supervisor_of  # Imported late; see `Worker.start_code`.
 

@@ -12,8 +12,12 @@ from collections.abc import Callable
 
 from osprotocol._lifecycle.state import RunState
 
-UNSUSPECTED, SUSPECTS, PRIME_SUSPECTS = range(1), range(1, 2), range(2, 2**31)
-"""The ranges of `RunState.deaths` for runs that were in no worker crash, in one, and in two or more."""
+UNSUSPECTED = range(1)
+"""The values of `RunState.deaths` for runs that were in no worker crash. Searches take such ranges."""
+SUSPECTS = range(1, 2)
+"""The same for runs that were in one crash."""
+PRIME_SUSPECTS = range(2, 2**31)
+"""The same for runs that were in two or more."""
 _PROBATION_S = 1.0
 """How long a suspect must execute without a crash to be cleared."""
 
@@ -40,9 +44,11 @@ class CrashSuspects:
 
     def slots_by_deaths(self) -> dict[range, int]:
         """Return how many suspects and prime suspects may start now. The caller must not start both kinds at once."""
+        if self._prime_suspect_key is not None:
+            return {SUSPECTS: 0, PRIME_SUSPECTS: 0}
         return {
-            SUSPECTS: self._max_on_probation - len(self._on_probation) if self._prime_suspect_key is None else 0,
-            PRIME_SUSPECTS: 1 if self._prime_suspect_key is None and not self._on_probation else 0,
+            SUSPECTS: self._max_on_probation - len(self._on_probation),
+            PRIME_SUSPECTS: 0 if self._on_probation else 1,
         }
 
     def on_started(self, state: RunState) -> None:
@@ -57,10 +63,12 @@ class CrashSuspects:
         """Clear a run that has ended or is only waiting, since it did not crash the worker."""
         if key in self._on_probation or key == self._prime_suspect_key:
             self._on_probation.discard(key)
-            self._prime_suspect_key = None if key == self._prime_suspect_key else self._prime_suspect_key
+            if key == self._prime_suspect_key:
+                self._prime_suspect_key = None
             self._on_slot()
 
     def _end_probation(self, key: int) -> None:
+        """Clear a suspect that is still executing after its probation, and let twice as many start."""
         if key in self._on_probation:
             self._max_on_probation *= 2
             self.on_stopped(key)

@@ -42,6 +42,7 @@ class EarlierRunsWarning:
 
     def _on_claim(self, worker: Worker, workflow: Workflow[..., Any], state: RunState, history: History) -> Attempt:
         """Create an attempt, and note the top-level run above it if its run began before this script."""
+        # The first claim has the epoch 1. A child run shows that its top-level run has begun.
         has_begun = state.epoch > 1 or state.parent is not None
         if has_begun and state.created_at < self._started_at:
             with worker.errors.guard("cannot tell which earlier run continues"):

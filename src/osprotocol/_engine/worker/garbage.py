@@ -21,7 +21,8 @@ class GcThresholdTuner:
 
     def __init__(self) -> None:
         self._original_threshold = 0
-        """The threshold to restore; 0 while the threshold is not raised."""
+        """The threshold to restore; 0 while the threshold is not raised. A program that has disabled collections has
+        the threshold 0 too, which therefore is never raised."""
 
     def on_commit(self, claimed_count: int) -> None:
         """Adapt the threshold to the number of runs that a commit has claimed."""
@@ -29,7 +30,7 @@ class GcThresholdTuner:
             self._original_threshold = gc.get_threshold()[0]
             gc.set_threshold(self._raised_threshold)
         elif claimed_count < _MANY_CLAIMS and self._original_threshold:
-            # Otherwise the user's code has set its own threshold, which must stay.
+            # If the user's code has set a threshold of its own in the meantime, that one stays.
             if gc.get_threshold()[0] == self._raised_threshold:
                 gc.set_threshold(self._original_threshold)
             self._original_threshold = 0

@@ -41,18 +41,13 @@ async def catch_up(
         The events that the caller must still pass to the attempt: those that a warm attempt missed, and those that were
         committed during the read.
     """
-    is_warm, missed = attempt.scheduler.root is not None, list[Event]()
+    is_warm = attempt.scheduler.root is not None  # Only code that has started has a root branch.
+    missed: list[Event] = []
     try:
         if is_warm:
             missed = await _read_missed(attempt, claimed)
         else:
-            reader = attempt.journal.new_reader()
-            async for page in read_pages(attempt.worker, claimed, claimed.chapter):
-                if attempt.claim.is_over:
-                    break
-                attempt.journal.load(reader, page)
-            else:
-                await on_loaded(attempt)
+            await _load_history(attempt, claimed, on_loaded)
     except Exception as error:  # noqa: BLE001 - a damaged record may raise anything
         if isinstance(error, StoreError) and not isinstance(error, CorruptDatabaseError):
             attempt.claim.lose(error)
@@ -61,6 +56,16 @@ async def catch_up(
             attempt.eviction.fence()
     missed += [event for event in attempt.journal.unread_events if event.number > claimed.event]
     return missed
+
+
+async def _load_history(attempt: Attempt, claimed: RunState, on_loaded: Callable[[Attempt], Awaitable[None]]) -> None:
+    """Load the current chapter into a new attempt, and await `on_loaded`. Give up if the claim ends meanwhile."""
+    reader = attempt.journal.new_reader()
+    async for page in read_pages(attempt.worker, claimed, claimed.chapter):
+        if attempt.claim.is_over:
+            return
+        attempt.journal.load(reader, page)
+    await on_loaded(attempt)
 
 
 async def _read_missed(attempt: Attempt, claimed: RunState) -> list[Event]:
@@ -72,7 +77,7 @@ async def _read_missed(attempt: Attempt, claimed: RunState) -> list[Event]:
     last = attempt.journal.last_event
     assert last is not None, "only such attempts are kept"
     events = [event async for page in read_pages(attempt.worker, claimed, last.number) for event in page]
-    # The database has lost commits that the attempt has seen.
+    # A difference means that the database has lost commits that the attempt has seen, as after a failover.
     if not events or (events[0].at, events[0].type) != (last.at, last.type):
         attempt.claim.release()
         attempt.eviction.fence()

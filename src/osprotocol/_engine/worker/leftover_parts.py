@@ -43,6 +43,7 @@ class LeftoverParts:
         leftovers = expired_parts.find_leftovers(transaction)
         deletions = []
         for leftover in leftovers:
+            # Rows after `last_seen` are newer than the previous sweep, and stay. The default of 0 keeps all rows.
             last_seen = self._last_seen_by_run.get(leftover.run, 0)
             if leftover.first <= last_seen:
                 deletions.append(Deletion(leftover.run, None, last_seen))

@@ -47,9 +47,12 @@ class Lifespans:
     async def _hold(self, entered: asyncio.Future[None]) -> None:
         """Enter the lifespans, resolve `entered`, and leave them when `leave` is called.
 
-        After a failure, `entered` gets the error only once the earlier lifespans have been left.
+        After a failure to enter, `entered` gets the error only once the earlier lifespans have been left. Errors in
+        leaving, and any error after `entered` was resolved, are only logged. If this task is cancelled before all were
+        entered, `entered` is cancelled too.
         """
-        name, failure = "", None
+        name = ""  # the lifespan that is being entered
+        failure: Exception | None = None  # the error that keeps the worker from starting
         try:
             async with AsyncExitStack() as stack:
                 try:
@@ -64,7 +67,7 @@ class Lifespans:
                     # earlier lifespan, which would then skip its cleanup.
                     failure = error
                     return
-                if not entered.done():
+                if not entered.done():  # It is cancelled if the caller of `enter` was.
                     entered.set_result(None)
                 await self._stop.wait()
         except Exception as error:  # noqa: BLE001 - the user's code may raise anything

@@ -5,8 +5,8 @@ log. A record that workflow code writes again during a replay is dropped.
 
 This happens in a process-wide wrapper of `Logger.filter`, which returns before the handlers look for their caller. A
 handler of our own would disable ``basicConfig`` and ``lastResort``, and a record factory cannot drop a record.
-`Logger.isEnabledFor` is wrapped too (see `own_logging`), so that a run can store levels that the root logger disables.
-Both wrappers are installed only while a worker is open.
+`Logger.isEnabledFor` is wrapped too (see `_runtime/application_logging.py`), so that a run can store levels that the
+root logger disables. Both wrappers are installed only while a worker is open.
 """
 
 from __future__ import annotations
@@ -29,10 +29,13 @@ from osprotocol.workflow import running
 
 run_of_callback: ContextVar[RunState | None] = ContextVar("osprotocol_run_of_callback", default=None)
 """The run whose callback is executing in this context, if any."""
+_ABOVE_ALL_LEVELS = sys.maxsize
+"""The lowest level to store where no worker is open, so that nothing is stored."""
 _level_by_worker: dict[Host, int] = {}
 """The lowest level that each open worker stores in the logs of its runs."""
 _wrapped: dict[str, _WrappedMethod] = {}  # The keys are the names of the methods.
 _lock = threading.Lock()
+"""Guards the changes of the two dictionaries, because workers may open and close on different threads."""
 
 
 class _WrappedMethod(NamedTuple):
@@ -66,13 +69,10 @@ def _wrap_filter(original: Callable[..., Any]) -> Callable[..., Any]:
         # An alert is emitted in the context of whichever run caused the commit, and need not be about that run.
         if state is None or hasattr(record, "is_alert"):
             return original(self, record)
-        attempt, step, is_engine_record = (
-            executing_attempt.get(),
-            running.get(),
-            package_of(record.name) == "osprotocol",
-        )
+        attempt, step = executing_attempt.get(), running.get()
+        is_engine_record = package_of(record.name) == "osprotocol"
         if not is_engine_record and is_repeating():
-            return False
+            return False  # The code is being replayed, and has written this record before.
         # The engine's own work inherits the context variables of whichever run scheduled it. So a record of the engine
         # is attributed to a run only if one of that run's branches is executing.
         if not is_engine_record or (attempt is not None and attempt.scheduler.current_branch() is not None):
@@ -80,12 +80,13 @@ def _wrap_filter(original: Callable[..., Any]) -> Callable[..., Any]:
             for field, value in (("run_id", state.id), ("workflow", state.workflow), ("step", name)):
                 vars(record).setdefault(field, value)
         filter_result = original(self, record)
+        if not filter_result:
+            return filter_result
         # Since Python 3.12, a filter may return a replacement record, which must be captured and passed on.
-        return (
-            filter_result
-            and _capture(self, filter_result if isinstance(filter_result, logging.LogRecord) else record)
-            and filter_result
-        )
+        if isinstance(filter_result, logging.LogRecord):
+            record = filter_result
+        needs_handlers = _capture(self, record)
+        return filter_result if needs_handlers else False
 
     return filter
 
@@ -100,24 +101,34 @@ def _capture(logger: logging.Logger, record: logging.LogRecord) -> bool:
     handlers = [
         handler for reached_logger in loggers for handler in reached_logger.handlers if record.levelno >= handler.level
     ]
-    # The record exists only for the run's log, because the root logger's level disables it. So the root's handlers may
-    # filter it, but must not emit it.
-    if is_handled := application_logging.is_only_for_runs(logger, record.levelno):
+    if application_logging.is_only_for_runs(logger, record.levelno):
+        # The record exists only for the run's log, because the root logger's level disables it. So the root's handlers
+        # may filter it, but must not emit it.
         for handler in handlers:
-            (handler.filter if handler in logging.root.handlers else handler.handle)(record)
-    elif is_handled := any(handler.filters for handler in handlers):
+            if handler in logging.root.handlers:
+                handler.filter(record)
+            else:
+                handler.handle(record)
+        needs_handlers = False
+    elif any(handler.filters for handler in handlers):
         logger.callHandlers(record)
+        needs_handlers = False
+    else:
+        needs_handlers = True
     # A record that does not propagate to the root logger is not stored.
     if loggers[-1] is logging.root:
         _add_to_run_log(record)
-    return not is_handled
+    return needs_handlers
 
 
 def _add_to_run_log(record: logging.LogRecord) -> None:
     """Add a record to the log of the executing run, unless its level is too low or the code is being replayed."""
     attempt, running_code = executing_attempt.get(), running.get()
-    if attempt is None or attempt.claim.is_over or record.levelno < _level_by_worker.get(attempt.worker, sys.maxsize):
+    if attempt is None or attempt.claim.is_over:
         return
+    if record.levelno < _level_by_worker.get(attempt.worker, _ABOVE_ALL_LEVELS):
+        return
+    # A step's function is never replayed, so only the records of workflow code can be repetitions.
     if not isinstance(running_code, CurrentStep) and not attempt.journal.is_new(attempt.scheduler.current_branch()):
         return
     try:
@@ -148,7 +159,7 @@ def install(worker: Host, level: int) -> Callable[[], None]:
     """Capture standard logging from `level` up into the logs of a worker's runs. Return a function that stops it."""
 
     def apply() -> None:
-        application_logging.lowest_level = min(_level_by_worker.values(), default=sys.maxsize)
+        application_logging.lowest_level = min(_level_by_worker.values(), default=_ABOVE_ALL_LEVELS)
         _update_wrapper("filter", _wrap_filter)
         _update_wrapper("isEnabledFor", application_logging.wrap_is_enabled_for, _current_run)
 

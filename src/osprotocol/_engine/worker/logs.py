@@ -85,6 +85,7 @@ class RunLogs:
         if run_key not in self._size_by_run:
             self._start_counting(run_key)
         lines, size = self._size_by_run.get(run_key, _EMPTY)
+        # A count at the limit means that the notice is due, and one above it that the notice was written.
         if lines > limits.LOG_LINES_PER_RUN and not always:
             return
         reached_limit = None
@@ -95,11 +96,13 @@ class RunLogs:
         if reached_limit is not None and not always:
             # The notice replaces this line. Whichever limit was reached, the count of lines ends up above its limit,
             # which drops all later lines.
-            lines, level, fields = limits.LOG_LINES_PER_RUN, "warning", {}
+            lines = limits.LOG_LINES_PER_RUN
+            level, fields = "warning", {}
             message = f"the log of run {run_id} is full ({reached_limit}); further lines are dropped"
         data = message.encode("utf-8", "replace")[: limits.LOG_LINE_BYTES]
         # The cut may have split a character, and PostgreSQL cannot store NUL in text.
-        text, fields_json = data.decode("utf-8", "ignore").replace("\x00", "␀"), _encode_fields(fields)
+        text = data.decode("utf-8", "ignore").replace("\x00", "␀")
+        fields_json = _encode_fields(fields)
         if run_key in self._size_by_run and not always:
             self._size_by_run[run_key] = _LogSize(lines + 1, size + len(data) + len(fields_json or ""))
         name, position = step or (None, None)
@@ -155,17 +158,20 @@ class RunLogs:
         """Queue the buffered lines for the writer."""
         self._is_flush_scheduled = False
         while self._buffered_rows:
-            rows, self._buffered_rows = self._buffered_rows[:_LINES_PER_COMMIT], self._buffered_rows[_LINES_PER_COMMIT:]
+            rows = self._buffered_rows[:_LINES_PER_COMMIT]
+            self._buffered_rows = self._buffered_rows[_LINES_PER_COMMIT:]
             self._put(rows)
 
     def _put(self, rows: list[LogRow], *, only_new: bool = False) -> None:
         """Queue rows for the writer. With `only_new`, skip each row whose message the run's log already has."""
 
         def write(transaction: Transaction) -> bool:
-            new = [row for row in rows if not (only_new and transaction.rows("log_with_message", row.run, row.message))]
-            for row in new:
+            new_rows = rows
+            if only_new:
+                new_rows = [row for row in rows if not transaction.rows("log_with_message", row.run, row.message)]
+            for row in new_rows:
                 transaction.log(row)
-            return bool(new)
+            return bool(new_rows)
 
         def written(operation: Operation) -> None:
             if operation.error is None and operation.result:

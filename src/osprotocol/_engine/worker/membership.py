@@ -57,10 +57,18 @@ _ALONE_CHECK_INTERVAL_S = 1.0
 """The interval of the periodic check while this is the only worker."""
 _HEARTBEAT_US = 2 * US_PER_S
 """The interval of the heartbeats of a worker that has runs."""
+_NEVER_SEEN = 0
+"""The time of a last heartbeat that is unknown. It is earlier than any other time."""
 
 
 class Membership:
     """Registers this process as a worker, sends its heartbeats, and releases the runs of dead workers.
+
+    The engine calls `join` once, which starts the periodic check. A shutdown calls `stop_checks`, and at last `leave`.
+    After an eviction or `start_over`, this class calls `join` again by itself.
+
+    It also assigns attributes of other objects: `Worker.key` and `Worker.accepts_runs`, and the callbacks
+    `Claimer.on_evicted` and `Claimer.on_pauses_changed`, because `Claimer` is the first to notice those changes.
 
     Args:
         on_check: awaited in each periodic check, with whether this is the oldest live worker. Jobs that only one worker
@@ -86,6 +94,7 @@ class Membership:
         self._reported_abandoned_threads = 0
         """The number of abandoned threads that the last heartbeat reported."""
         self._has_reported_use = False
+        """Whether the last heartbeat reported a slot, thread or process in use."""
         self._definitions: dict[str, Definition] = {}
         """The workflows as they are published in the worker's row."""
         self._current_definitions = WorkflowCache(lambda _: own_definitions(worker))
@@ -106,6 +115,7 @@ class Membership:
         """The `Pauses.version` that this worker has applied. It is published, so that whoever pauses can see the pause
         take effect."""
         self._stopped = False
+        """Whether `stop_checks` was called. After that, the worker never registers again."""
         self._celery_description: str | None = None
         """The JSON description of the Celery worker in this process, if there is one."""
         self._is_celery_silent: Callable[[], bool] = lambda: False
@@ -152,7 +162,7 @@ class Membership:
             # In a restored backup, the unfinished runs must be held before any is claimed.
             if await _query(self._store, self._writer, "find_setting", restore.BACKUP_SETTING):
                 while await self._writer.execute(restore.hold_unfinished_runs):
-                    pass
+                    pass  # Each commit holds one batch.
         except BaseException:
             self._unregister()  # Another try registers a new worker.
             raise
@@ -161,6 +171,7 @@ class Membership:
         self._worker.parent_clocks.correct_all()
         self._worker.claimer.on_joined()
         self._worker.on_joined()
+        # This worker may bring code for which runs, messages, limited steps or rollbacks have been waiting.
         resume_stopped_runs(self._worker)
         wake_for_messages(self._worker)
         self._worker.step_limits.recheck_queues()
@@ -233,7 +244,8 @@ class Membership:
         # After the last run, one more prompt heartbeat reports that the worker has become idle.
         is_busy = self._worker.attempts or self._has_reported_use
         interval_us = _HEARTBEAT_US if is_busy else limits.IDLE_HEARTBEAT_MS * US_PER_MS
-        if abs(now - self._last_heartbeat_at) > interval_us or abandoned != self._reported_abandoned_threads:
+        is_due = abs(now - self._last_heartbeat_at) > interval_us  # The clock may have been set back.
+        if is_due or abandoned != self._reported_abandoned_threads:
             self._last_heartbeat_at, self._reported_abandoned_threads = now, abandoned
             self._write("touch_worker", now, abandoned, self._report_capacity())
 
@@ -314,8 +326,9 @@ class Membership:
 
     def _update_peers(self, live_workers: list[Peer]) -> None:
         """Remember the live workers, and notify `Claimer` if the other workers or their code have changed."""
-        has_lost_peer = not {peer.key for peer in self._live_workers} <= {peer.key for peer in live_workers}
-        if has_lost_peer and live_workers and live_workers[0].key == self._worker.key:
+        lost_keys = {peer.key for peer in self._live_workers} - {peer.key for peer in live_workers}
+        is_oldest = bool(live_workers) and live_workers[0].key == self._worker.key
+        if lost_keys and is_oldest:
             # The limits of some steps may have come from the code of the worker that has left.
             self._worker.step_limits.recheck_queues()
         self._live_workers, now = live_workers, self._clock.now()
@@ -338,17 +351,14 @@ class Membership:
         }
         for name, peer_module in sorted(declared - self._reported_name_clashes):
             own_module = self._definitions[name].module if name in self._definitions else ""
-            # A module has a shorter name when it runs as a script, so ``tasks`` and ``app.tasks`` count as the same.
-            if (
-                own_module
-                and peer_module
-                and not (f".{own_module}".endswith(f".{peer_module}") or f".{peer_module}".endswith(f".{own_module}"))
-            ):
+            if _are_different_modules(own_module, peer_module):
                 self._reported_name_clashes.add((name, peer_module))
                 _log.warning(
                     "%r is declared in module %s here, and in %s by another worker, but both count as one workflow; "
                     "unless it has only moved, rename one, or use one schema per application (on SQLite, one file)",
-                    *(name, own_module, peer_module),
+                    name,
+                    own_module,
+                    peer_module,
                 )
 
     def before_start(self, workflow: str) -> None:
@@ -402,6 +412,14 @@ class Membership:
         self._unregister()
 
 
+def _are_different_modules(first: str, second: str) -> bool:
+    """Return whether two names surely belong to different modules. An empty name means that the module is unknown."""
+    if not first or not second:
+        return False
+    # A module has a shorter name when it runs as a script, so ``tasks`` and ``app.tasks`` count as the same.
+    return not (f".{first}".endswith(f".{second}") or f".{second}".endswith(f".{first}"))
+
+
 async def _query(store: Store, writer: Writer, query: str, *arguments: object) -> list[tuple[Any, ...]]:
     """Return the rows of a query. A server is queried through the writer, so a worker needs no read connection."""
     if store.is_local:
@@ -414,9 +432,11 @@ async def reap_dead(store: Store, writer: Writer, own_key: int | None) -> list[P
 
     `own_key` is this process's worker, which always counts as alive; None if the process is only a client.
     """
-    orphans, workers = await _query(store, writer, "orphans"), await _query(store, writer, "living_workers")
+    orphans = await _query(store, writer, "orphans")
+    workers = await _query(store, writer, "living_workers")
+    live_workers = []
     # An orphan is a worker that still owns runs or slots, although its row is not marked as alive.
-    live_workers, dead = [], [(key, 0) for (key,) in orphans]
+    dead = [(key, _NEVER_SEEN) for (key,) in orphans]
     for peer in map(Peer._make, workers):
         if peer.key == own_key or store.liveness.is_alive(peer.key):
             live_workers.append(peer)
@@ -457,7 +477,7 @@ def reap(transaction: Transaction, key: int, last_seen: int, status: str) -> int
     Args:
         transaction: the transaction to write in.
         key: the key of the worker.
-        last_seen: the worker's last heartbeat, or 0 if that is unknown.
+        last_seen: the worker's last heartbeat, or `_NEVER_SEEN` if that is unknown.
         status: ``dead``, ``stopped`` or ``evicted``. A worker that died while it was stopping counts as stopped, and
             its runs are not charged with a crash.
     """
@@ -471,7 +491,8 @@ def reap(transaction: Transaction, key: int, last_seen: int, status: str) -> int
     owned_keys = list(dict.fromkeys((*transaction.keys("owned_runs", key), *uncommitted_keys)))
 
     def release(transaction: Transaction, run_key: int) -> None:
-        last_worked_at = max(last_seen, next(iter(transaction.keys("last_at", run_key)), 0))
+        last_event_at = next(iter(transaction.keys("last_at", run_key)), _NEVER_SEEN)
+        last_worked_at = max(last_seen, last_event_at)
         transaction.try_apply(run_key, c.WorkerDied(key, last_worked_at, transaction.next_request_key(), was_stopping))
 
     transaction.preload(owned_keys)

@@ -38,8 +38,8 @@ async def resolve_mismatch(attempt: Attempt, difference: Difference) -> None:
     except StoreError:
         claim.release()
         return
-    # No late patch explains the difference, and this code may replace the record. Markers then confirm the old code, so
-    # that the next pass does not need this check.
+    # `may_replace` says that this code may replace the differing record. If no late patch explains the difference,
+    # markers confirm that the run took the old code, so that the next pass does not need this check.
     keeps_old_code = difference.may_replace and not trial.assumed
     entries = tuple(_old_code_markers(attempt) if keeps_old_code else _assumed_patches(attempt, trial))
 
@@ -77,17 +77,23 @@ async def find_earlier_patches(attempt: Attempt) -> None:
         StoreError: a journal cannot be read.
     """
     claim, worker = attempt.claim, attempt.worker
+    # The code was edited if other code than today's has written a result that the retry may reuse.
     is_edited = any(record.completed and not attempt.caller.has_written(record) for record in attempt.history.reusable)
     if not (is_edited and uses_patches(claim.workflow)):
         return
-    state: RunState | None = claim.state
+    failed_run = claim.state
     events = await _read_chapter(worker, claim.state)
     # The failed attempt is in this journal, before the last retry, or else in the run from which this one was made.
     if retry_indexes := [index for index, event in enumerate(events) if event.type == "run.retrying"]:
         events = events[: retry_indexes[-1]]
-    elif state := await worker.readers.read_small(lambda reader: reader.find(decode(claim.state.origin)["runId"])):
-        events = await _read_chapter(worker, state)
-    if state is not None and not (trial := await check_replay(worker, claim.workflow, state, events)).differences:
+    else:
+        source = await worker.readers.read_small(lambda reader: reader.find(decode(claim.state.origin)["runId"]))
+        if source is None:
+            return  # That run has been deleted.
+        failed_run = source
+        events = await _read_chapter(worker, source)
+    trial = await check_replay(worker, claim.workflow, failed_run, events)
+    if not trial.differences:
         attempt.history.note_earlier_patches(trial.assumed)
 
 

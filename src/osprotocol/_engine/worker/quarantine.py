@@ -25,7 +25,10 @@ class Quarantine:
         self.unusable_keys: set[int] = set()
 
     def hold(self, transaction: Transaction, key: int, problem: str) -> None:
-        """Hold a damaged run with an attention request. If even that fails, skip the run in all later searches."""
+        """Hold a damaged run with an attention request. If even that fails, skip the run in all later searches.
+
+        The changes stay staged in the transaction until `keep_staged`, so that a failure can drop them all.
+        """
         try:
             _open_attention(transaction, key, problem)
         except (OSProtocolError, ValueError, KeyError, TypeError) as error:
@@ -41,9 +44,10 @@ def _open_attention(transaction: Transaction, key: int, problem: str) -> None:
         f"The journal of this run is damaged ({problem}), so the run was stopped, and no cleanup can run. "
         f"Cancel it, or restore a backup."
     )
-    payload, state = encode({"reason": "damaged"}), transaction.state(key)
+    payload = encode({"reason": "damaged"})
+    state = transaction.state(key)
     if state.cancel == "asked":  # ``before_cancel`` cannot be called for this run, so the cancel goes ahead.
-        transaction.apply(key, c.Cancel(state.cancel_by or "", state.cancel_reason, True, following=True))
+        transaction.apply(key, c.Cancel(state.cancel_by or "", state.cancel_reason, graceful=True, following=True))
     requests = [] if state.cancel == "none" else transaction.requests(key)
     # A cancel has closed the earlier request about the damage. No cleanup can run, so the run ends at once.
     if any(request.payload == payload and request.status == "cancelled" for request in requests):

@@ -31,6 +31,9 @@ class Lanes(NamedTuple):
         queues: the chosen queues to search; None for all.
         workflows_in_queues: the workflows to find in those queues.
         declared_queues: a JSON object with the queue that each workflow declares.
+
+    For example, a worker serves the queue ``mail``, which its workflow ``send`` declares, and has also imported
+    ``resize``. Its `workflows` are ``send``, its `queues` ``mail``, and its `workflows_in_queues` both workflows.
     """
 
     workflows: list[str]
@@ -55,7 +58,7 @@ class Lanes(NamedTuple):
     def only_free(self, costs: Mapping[str, int]) -> Lanes:
         """Return the lanes that cost no credit in `FairShare`, because no other worker serves them."""
         workflows = list(filterfalse(costs.__contains__, self.workflows))
-        queues = self.queues and [queue for queue in self.queues if queue not in costs]
+        queues = None if self.queues is None else [queue for queue in self.queues if queue not in costs]
         return self._replace(workflows=workflows, queues=queues)
 
     def only_workflows(self, names: frozenset[str]) -> Lanes:
@@ -88,7 +91,10 @@ class Lanes(NamedTuple):
         )
 
     def affordable_runs(self, slots: int, credit: float, costs: Mapping[str, int]) -> int:
-        """Return how many of the slots the credit can fill at best, that is, with runs from the cheapest lane."""
+        """Return how many of the slots the credit can fill at best, that is, with runs from the cheapest lane.
+
+        The result is rounded up, because any positive credit buys one more run; see `fair_share.py`.
+        """
         # A lane without an entry in `costs` is free.
         cheapest = min(map(costs.get, self.names, repeat(0))) if costs else 0
         if cheapest == 0 or credit >= slots * cheapest:
@@ -172,7 +178,10 @@ class ReadyRunSearch(NamedTuple):
         return rows
 
     def _parameters(self, lanes: Lanes) -> tuple[str | int, ...]:
-        """Return the first seven parameters, which all the search queries share."""
+        """Return the first seven parameters of ``ready_runs``, ``ready_children`` and ``ready_in_turn``.
+
+        The queries are in the ``sql/queries.sql`` of both stores, which have to change together with this order.
+        """
         return (
             encode(lanes.workflows),
             self.deaths[0],

@@ -77,6 +77,15 @@ class Shutdown:
 
     async def finish(self) -> None:
         """Wait for the running steps until the deadline, give up the rest, and close the worker's pools."""
+        await self._wait_for_steps()
+        if self._subprocesses is not None:
+            # This must come first: a cancelled step may end its subprocess, and orphan the children of that.
+            self._subprocesses.remember()
+        self._give_up_steps()
+        await self._clean_up()
+
+    async def _wait_for_steps(self) -> None:
+        """Wait until all runs are parked or the deadline has come, and then stop the steps that run in processes."""
         worker = self._worker
         self.begin()
         with contextlib.suppress(OSProtocolError):
@@ -90,10 +99,10 @@ class Shutdown:
         await worker.processes.stop_steps_of(
             [attempt.barrier for attempt in worker.attempts.values()], _PROCESS_CLEANUP_S
         )
-        if self._subprocesses is not None:
-            # This must come first: a cancelled step may end its subprocess, and orphan the children of that.
-            self._subprocesses.remember()
-        self._give_up_steps()
+
+    async def _clean_up(self) -> None:
+        """Give the background tasks and the remaining branches a last moment, and close the worker's pools."""
+        worker = self._worker
         self._deadline_s = loop_s(worker.loop) + max(self.remaining_s, _FINAL_CLEANUP_S)
         while worker.tasks.pending and self.remaining_s:
             await asyncio.wait(worker.tasks.pending, timeout=self.remaining_s)
@@ -105,6 +114,7 @@ class Shutdown:
         worker.running.parts.close()
         worker.threads.shutdown(wait=False)
         await worker.processes.close(self.remaining_s)
+        # Steps that were given up may still have threads, for which the process must not wait at its exit.
         process_exit.has_leftovers |= process_exit.is_ours and worker.running.has_given_up
 
     def close_store(self) -> None:

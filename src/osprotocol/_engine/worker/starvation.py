@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from osprotocol._engine.worker.awaiting_slots import AwaitingSlots
 from osprotocol._engine.worker.worker import Worker
@@ -23,6 +24,20 @@ _REPORT_AFTER_S = 3.0
 """How long a wait must last before it is reported. Other workers have this long to claim the awaited runs."""
 _MAX_DESCENDANTS = 20
 """How many runs are read in the search for a descendant of an awaited run that cannot begin."""
+
+
+class _StepWait(NamedTuple):
+    """A step's wait for a run, while waiting steps have used up a resource of this worker.
+
+    Attributes:
+        waiter_id: the id of the step's run.
+        awaited_id: the id of the run that the step waits for.
+        resource: the name of the resource, for the message.
+    """
+
+    waiter_id: str
+    awaited_id: str
+    resource: str
 
 
 class StarvationDetector:
@@ -45,39 +60,34 @@ class StarvationDetector:
         current = await self._find_starved_runs() | await self._awaiting_slots.check(_REPORT_AFTER_S)
         previous, self.reason_by_run = self.reason_by_run, current
         if current and not previous:
-            logging.getLogger("osprotocol").warning("run %s is stuck: %s", *next(iter(current.items())))
+            run_id, reason = next(iter(current.items()))
+            logging.getLogger("osprotocol").warning("run %s is stuck: %s", run_id, reason)
         return current != previous
 
     async def _find_starved_runs(self) -> dict[str, str]:
         """Return, by run id, a reason for each waiting or awaited run that is stuck because this worker is full."""
         worker, now_s = self._worker, loop_s(self._worker.loop)
-        exhausted = self._exhausted_resources()
         # If a step waits for several runs, only the last is considered.
         waits = [
-            (step.run_id, awaited_id, resource)
-            for resource, steps in exhausted
+            _StepWait(step.run_id, awaited_id, resource)
+            for resource, steps in self._exhausted_resources()
             for step in steps
             for awaited_id in [*step.awaited][-1:]
         ]
-        self._since_s_by_run = {awaited_id: self._since_s_by_run.get(awaited_id, now_s) for _, awaited_id, _ in waits}
+        # A wait that goes on keeps its time, and one that has ended is forgotten.
+        self._since_s_by_run = {wait.awaited_id: self._since_s_by_run.get(wait.awaited_id, now_s) for wait in waits}
+        overdue_ids = [run_id for run_id, since_s in self._since_s_by_run.items() if now_s - since_s >= _REPORT_AFTER_S]
+        if not overdue_ids:
+            return {}
+
+        queued_keys = {claim.key for pool in (worker.threads, worker.processes) for claim in pool.slots.waits_by_run()}
+        blocked_ids = await worker.readers.read_small(
+            lambda reader: {run_id for run_id in overdue_ids if self._is_blocked(reader, run_id, queued_keys)}
+        )
         reason_by_run: dict[str, str] = {}
-        if overdue := [
-            awaited_id for awaited_id, since_s in self._since_s_by_run.items() if now_s - since_s >= _REPORT_AFTER_S
-        ]:
-            queued_keys = {
-                claim.key for pool in (worker.threads, worker.processes) for claim in pool.slots.waits_by_run()
-            }
-            blocked_ids = await worker.readers.read_small(
-                lambda reader: {
-                    awaited_id for awaited_id in overdue if self._is_blocked(reader, awaited_id, queued_keys)
-                }
-            )
-            reason_by_run = {
-                run_id: _describe_starvation(resource)
-                for waiter_id, awaited_id, resource in waits
-                if awaited_id in blocked_ids
-                for run_id in (waiter_id, awaited_id)
-            }
+        for wait in waits:
+            if wait.awaited_id in blocked_ids:
+                reason_by_run[wait.waiter_id] = reason_by_run[wait.awaited_id] = _describe_starvation(wait.resource)
         return reason_by_run
 
     def _exhausted_resources(self) -> Iterator[tuple[str, list[RunningStep]]]:
@@ -99,11 +109,11 @@ class StarvationDetector:
         runs = [reader.find(run_id)]
         # The list grows during the loop, which makes this a breadth-first search.
         for run in filter(None, runs):
-            workflow, queues = known_workflows().get(run.workflow), self._worker.queues
-            is_served = workflow is not None and (queues is None or (run.queue or workflow.queue) in queues)
+            workflow = known_workflows().get(run.workflow)
+            is_served = workflow is not None and self._worker.serves(workflow, run.queue)
             if run.key in queued_keys or (run.ready_at is not None and is_served):
                 return True
-            if run.children_moving:
+            if run.children_moving:  # the number of awaited children that can go on without a person
                 children = reader.rows("awaited_children", (run.key,))[: _MAX_DESCENDANTS - len(runs)]
                 runs += [reader.load(key) for (key,) in children]
         return False

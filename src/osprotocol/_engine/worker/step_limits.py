@@ -46,6 +46,7 @@ class StepLimits:
         self._request_count = 0
         """How many slots this worker has requested. The count gives each slot its number."""
         self._trim_at = 0
+        """The earliest instant for the next deletion by `_trim_starts`."""
 
     def ask(self, write_buffer: WriteBuffer, call: LimitedCall, on_answer: Callable[[bool], None]) -> StepSlot:
         """Request a slot for a try, which joins the limit's queue if it gets none.
@@ -84,11 +85,12 @@ class StepLimits:
 
     def release(self, slot: StepSlot, pause_ms: int = 0) -> None:
         """Free a slot, unless it is free already. No try under its limit then begins for `pause_ms`."""
-        is_held = self.is_held_by_slot.pop(slot, None)
-        if is_held is not None:
-            # A pure operation shares its reads with others, but may overtake earlier operations. So the release is pure
-            # only if the request for the slot has been committed.
-            self._commit(partial(step_admission.release, slot=slot, pause_ms=pause_ms), is_pure=is_held)
+        if slot not in self.is_held_by_slot:
+            return
+        is_committed = self.is_held_by_slot.pop(slot)
+        # A pure operation shares its reads with others, but may overtake earlier operations. So the release is pure
+        # only if the request for the slot has been committed.
+        self._commit(partial(step_admission.release, slot=slot, pause_ms=pause_ms), is_pure=is_committed)
 
     def step_aside(self, write_buffer: WriteBuffer, position: str) -> None:
         """Pass the capacity that is reserved for a woken step on to the next, because the step cannot use it now."""
@@ -135,10 +137,13 @@ class StepLimits:
         A deploy may have changed or removed the limit, which a try finds out only by requesting its slot again. The
         queues are handled in batches, beginning after the name `after`.
         """
-        probe = partial(step_admission.wake_if_limit_changed, declared=_declarations(), after=after)
-        self._commit(
-            probe, on_result=lambda last_queue: None if last_queue is None else self.recheck_queues(last_queue)
-        )
+
+        def continue_after(last_queue: str | None) -> None:
+            if last_queue is not None:
+                self.recheck_queues(last_queue)
+
+        check_batch = partial(step_admission.wake_if_limit_changed, declared=_declarations(), after=after)
+        self._commit(check_batch, on_result=continue_after)
 
     def _commit(
         self,
@@ -174,13 +179,9 @@ def _declarations() -> set[DeclaredLimit]:
     declarations_by_step = defaultdict[str, set[DeclaredLimit | None]](set)
     for options in options_of_steps():
         declarations_by_step[options.name].add(_declaration_of(options))
-    return {
-        declaration
-        for declarations in declarations_by_step.values()
-        if len(declarations) == 1
-        for declaration in declarations
-        if declaration is not None
-    }
+    # None stands for a step without a limit, which disagrees with any limit.
+    unanimous = [declarations.pop() for declarations in declarations_by_step.values() if len(declarations) == 1]
+    return {declaration for declaration in unanimous if declaration is not None}
 
 
 def _declaration_of(options: StepOptions) -> DeclaredLimit | None:

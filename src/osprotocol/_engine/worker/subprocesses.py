@@ -28,7 +28,9 @@ _MARKER_VARIABLE = "_OSP_WORKER_PID"
 """An environment variable that subprocesses inherit. It identifies one as ours even after its parent has ended."""
 _SPAWN_EVENTS = frozenset({"subprocess.Popen", "os.system", "os.fork", "os.forkpty", "os.posix_spawn"})
 """The audit events that precede the start of a subprocess."""
-_POLLS, _POLL_S = 50, 0.005
+_KILL_ROUNDS = 50
+"""How often `kill` looks for survivors and kills them before it gives up."""
+_ROUND_INTERVAL_S = 0.005
 _STATE, _PARENT, _SESSION, _START_TIME = 0, 1, 3, 19
 """The indexes of fields in ``/proc/<pid>/stat``, counted after the name of the program."""
 _TOLERANCE_S = 0.02
@@ -51,6 +53,9 @@ class StepSubprocesses:
     """Finds and kills what this process has started, in its own session, since its oldest unfinished step began.
 
     Killing the process group would be simpler, but the other commands of a shell's pipeline are in that group too.
+
+    Create the instance before any step executes: it spares the processes that exist by then, and sets
+    `_MARKER_VARIABLE` in ``os.environ``. At shutdown, call `remember`, cancel the steps, and call `kill`.
     """
 
     def __init__(self, worker: Worker) -> None:
@@ -71,13 +76,17 @@ class StepSubprocesses:
         """
         # Steps with ``process=True`` are left out, because their pool kills what they have started.
         steps = [step for step in list(self._worker.running.steps) if step.slots is not self._worker.processes.slots]
-        if steps:
-            with suppress(OSError):  # ``/proc`` may not be mounted.
-                uptime_s = float(Path("/proc/uptime").read_bytes().split()[0])
-                offset_s = uptime_s - self._worker.clock.now() / US_PER_S - _TOLERANCE_S
-                self._since_s = min(self._since_s, steps[0].started_at / US_PER_S + offset_s)
-                self._spare_children_of_finished_steps(offset_s)
-                self._find()
+        if not steps:
+            return
+        oldest_step = steps[0]  # The running steps are in the order of their starts.
+        with suppress(OSError):  # ``/proc`` may not be mounted.
+            uptime_s = float(Path("/proc/uptime").read_bytes().split()[0])
+            # The offset converts the worker's clock to the system's uptime. It errs on the early side, so that a
+            # process never seems older than the step that started it.
+            offset_s = uptime_s - self._worker.clock.now() / US_PER_S - _TOLERANCE_S
+            self._since_s = min(self._since_s, oldest_step.started_at / US_PER_S + offset_s)
+            self._spare_children_of_finished_steps(offset_s)
+            self._find_and_remember()
 
     def _spare_children_of_finished_steps(self, offset_s: float) -> None:
         """Spare each child that a step thread started before its current step, or that an idle thread started.
@@ -86,11 +95,15 @@ class StepSubprocesses:
         """
         threads, members = self._worker.threads, _session_members()
         for thread in threads.native_ids:
-            since_s = threads.busy_since.get(thread, inf) / US_PER_S + offset_s
+            # An idle thread has no entry, and all its children are older than infinity.
+            step_began_s = threads.busy_since.get(thread, inf) / US_PER_S + offset_s
             with suppress(OSError):
                 for pid in map(int, Path(f"/proc/self/task/{thread}/children").read_bytes().split()):
                     child = members.get(pid)
-                    if child is not None and child.started_s < since_s and (pid, child.started_s) not in self._seen:
+                    if child is None or child.started_s >= step_began_s:
+                        continue
+                    # A child that was found earlier belongs to a step that has been cancelled since, not finished.
+                    if (pid, child.started_s) not in self._seen:
                         self._spared_by_pid[pid] = child
 
     def kill(self) -> None:
@@ -101,37 +114,53 @@ class StepSubprocesses:
         self.remember()
         if self._since_s == inf:
             return
-        # A step that sees its subprocess end may start the next one. This hook blocks such a thread forever.
-        sys.addaudithook(lambda event, _: event in _SPAWN_EVENTS and threading.Event().wait())
-        for _ in range(_POLLS):
-            if not (pids := self._find()):
+        sys.addaudithook(_block_spawning_thread)
+        for _ in range(_KILL_ROUNDS):
+            if not (pids := self._find_and_remember()):
                 return
             for pid in pids:
                 with suppress(ProcessLookupError, PermissionError):
                     os.kill(pid, signal.SIGKILL)
-            stand_still(_POLL_S)
+            stand_still(_ROUND_INTERVAL_S)  # a blocking sleep
 
-    def _find(self) -> list[int]:
-        """Return the ids of the live subprocesses to kill, parents first, and remember them in `_seen`."""
+    def _find_and_remember(self) -> list[int]:
+        """Return the ids of the live subprocesses to kill, parents first, and add them to `_seen`."""
         own_pid, members = os.getpid(), _session_members()
         ancestors = [os.getppid()]
         while ancestors[-1] in members:
             ancestors.append(members[ancestors[-1]].parent_pid)
-        # The roots are the recent processes that are not spared, and that are either our children or our orphans. An
-        # orphan has been adopted by one of our ancestors or by a process outside the session. It is ours if it was
-        # found before, or has our environment variable.
-        pids = [
-            pid
-            for pid, (parent, started_s) in members.items()
-            if started_s >= self._since_s and self._spared_by_pid.get(pid, _Process(0, 0)).started_s != started_s
-            if parent == own_pid
-            or ((parent in ancestors or parent not in members) and ((pid, started_s) in self._seen or _is_marked(pid)))
-        ]
+
+        pids = []
+        for pid, process in members.items():
+            if process.started_s < self._since_s or self._is_spared(pid, process):
+                continue
+            # An orphan is adopted by one of our ancestors, or by a process outside the session.
+            may_be_orphan = process.parent_pid in ancestors or process.parent_pid not in members
+            if process.parent_pid == own_pid or (may_be_orphan and self._is_our_orphan(pid, process)):
+                pids.append(pid)
         # The list grows during the loop, so this adds all descendants.
         for parent_pid in pids:
             pids += [pid for pid, process in members.items() if process.parent_pid == parent_pid]
         self._seen.update((pid, members[pid].started_s) for pid in pids)
         return pids
+
+    def _is_spared(self, pid: int, process: _Process) -> bool:
+        """Return whether a process is to be spared, and has not merely reused the id of a spared one."""
+        spared = self._spared_by_pid.get(pid)
+        return spared is not None and spared.started_s == process.started_s
+
+    def _is_our_orphan(self, pid: int, process: _Process) -> bool:
+        """Return whether a process without its parent was found before, or has our environment variable."""
+        return (pid, process.started_s) in self._seen or _is_marked(pid)
+
+
+def _block_spawning_thread(event: str, _arguments: tuple[object, ...]) -> None:
+    """Block forever a thread that is about to start a subprocess. This is an audit hook.
+
+    A step that sees its subprocess end might otherwise start the next one.
+    """
+    if event in _SPAWN_EVENTS:
+        threading.Event().wait()
 
 
 def _session_members() -> dict[int, _Process]:

@@ -23,8 +23,8 @@ class BackgroundTasks:
     """Spawns tasks, keeps a reference to each until it ends, and logs their errors.
 
     Attributes:
-        variables: the context variables from when the client opened, without an actor or a current run. Attempts and
-            callbacks each start with a copy.
+        variables: the context variables from when the client opened, without the acting user or a current run.
+            Attempts and callbacks each start with a copy.
         pending: the tasks that have not ended. Shutdown waits for them.
     """
 
@@ -55,6 +55,7 @@ class BackgroundTasks:
         """
         variables = self.variables.copy()
         attempt = executing_attempt.get()
+        # The engine's own callbacks inherit the variable too, from whichever run happened to schedule them.
         if attempt is not None and attempt.scheduler.current_branch() is not None:
             variables.run(executing_attempt.set, attempt)
         return variables

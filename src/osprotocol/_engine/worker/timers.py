@@ -31,6 +31,8 @@ _OWNER_GRACE_US = US_PER_S
 """How long a due run that another worker owns is left to that worker, and how often it is checked after that."""
 _POSTPONED_US = 10 * US_PER_S
 """How long an item or a deletion that has failed waits for its next try."""
+_STORE_RETRY_US = US_PER_S
+"""How long a sweep waits for its next try after a failure of the store."""
 
 
 class _DueBatch(NamedTuple):
@@ -70,12 +72,27 @@ class _SweepResult(NamedTuple):
     delete_at: int | None
 
 
+class _TimerOutcome(NamedTuple):
+    """What became of the timer of one run.
+
+    Attributes:
+        is_ours: whether this worker owns the run.
+        postponed_us: how long sweeps must skip the run; 0 if they need not.
+    """
+
+    is_ours: bool
+    postponed_us: int = 0
+
+
 class DueTimers:
     """One timer for the whole database, set to the earliest due instant.
 
     No item may block the others. An item that fails is postponed. And the worker of an undecided run may be slow or
     frozen, so the sweeps that follow a full batch skip such runs while they are unchanged. Otherwise those runs could
     fill every batch, and later timers would never fire.
+
+    `sweep` queues `_fire_due` for the writer, and `_on_sweep_done` sets the timer again after the commit. In between,
+    `_is_sweeping` is set, and `wake_by` only notes its instant in `_requested_at`.
 
     Args:
         on_deleted: called after each batch of deletions of runs whose ``keep`` has passed.
@@ -103,7 +120,8 @@ class DueTimers:
         self._retry_at_by_item: dict[int | str, int] = {}
         """The postponed items, each with the instant at which it is tried again."""
         self._undecided_event_by_key: dict[int, int] = {}
-        self._rejections: tuple[type[Exception], ...] = ()
+        """The undecided runs that the next sweep skips, as the number of each one's last event by its key."""
+        self._data_errors: tuple[type[Exception], ...] = ()
         """The store's errors that are caused by the written data. Only a transaction knows them, so a sweep copies
         them."""
 
@@ -126,19 +144,22 @@ class DueTimers:
         """Queue a sweep, unless one is in progress. It handles a batch of due items, and sets the timer again."""
         if self._is_sweeping or self._stopped:
             return
-        self._is_sweeping, self._armed_at, self._requested_at, self._items = True, None, None, []
+        self._is_sweeping = True
+        self._armed_at = self._requested_at = None
+        self._items = []
         self._writer.put(FunctionOperation(self._fire_due, self._on_sweep_done))
 
     def _fire_due(self, transaction: Transaction) -> _SweepResult:
         """Fire a batch of due timers and schedules in a transaction, and work out when to sweep next."""
         now = transaction.now
         self._items = []
-        self._rejections = transaction.data_errors
+        self._data_errors = transaction.data_errors
         self._retry_at_by_item = {item: at for item, at in self._retry_at_by_item.items() if at > now}
 
         due = self._find_due(transaction)
         self._items += due.keys
         owned_keys = self._run_timers(transaction, due.keys)
+        # The instants at which another sweep is needed. Any of them may be None.
         upcoming = [due.timer_at, due.expires_at, *self._further_timers(transaction)]
         if due.step_limit_at is not None:
             upcoming.append(step_admission.open_due(transaction, due.step_limit_at))
@@ -161,8 +182,8 @@ class DueTimers:
         # The query also returns the runs that are skipped below, so it must return that many more.
         limit = self._batch_size + len(postponed) + len(self._undecided_event_by_key)
         rows = transaction.rows("due_runs", now, self._worker.key, now - _OWNER_GRACE_US, limit)
-        # A row is a run's key and last event, so the intersection has the undecided runs that have not changed.
-        skipped = {key for key, _ in self._undecided_event_by_key.items() & rows}
+        # A row is a run's key and last event. An undecided run is skipped only while it has no newer event.
+        skipped = {key for key, event in rows if self._undecided_event_by_key.get(key) == event}
         candidates = [key for key, _ in rows if key not in skipped]
         [(timer_at, expires_at, delete_at, step_limit_at)] = transaction.rows("next_due", now)
         if expires_at is not None and expires_at <= now:
@@ -198,28 +219,38 @@ class DueTimers:
                 self._retry_at_by_item[key] = transaction.now + delay_us
         return owned_keys
 
-    def _run_timer(self, transaction: Transaction, key: int) -> tuple[bool, int]:
-        """Fire a run's timer. Return whether this worker owns the run, and for how long to postpone it, or 0."""
-        earlier_error_count, is_ours, liveness = len(transaction.item_errors), False, self._worker.store.liveness
+    def _run_timer(self, transaction: Transaction, key: int) -> _TimerOutcome:
+        """Fire a run's timer, unless that is up to the run's worker. An error is logged, and postpones the run."""
+        earlier_error_count = len(transaction.item_errors)
+        is_ours = False
         with transaction.isolated(f"cannot run the timer of the run in row {key}"):
             state = transaction.state(key)
             is_ours = state.owner == self._worker.key
-            if not is_ours and state.owner and state.cancel_deadline and not liveness.is_surely_alive(state.owner):
-                # Do not cut off the cleanup after a cancel yet. If the run's worker has died, the next worker does that
-                # cleanup.
-                return False, _OWNER_GRACE_US
+            if not is_ours and self._may_have_lost_its_cleanup(state):
+                return _TimerOutcome(is_ours, _OWNER_GRACE_US)
             if _is_left_to_its_worker(state, transaction.now):
-                return is_ours, 0  # A write would announce the due timer again, and so start the next sweep at once.
+                # A write would announce the due timer again, and so start the next sweep at once.
+                return _TimerOutcome(is_ours)
             new_state = transaction.apply(key, c.TimerDue()).state
             if state.cancel_deadline and cleanup_problem(new_state):
                 cleanups.report_unfinished(transaction, [new_state])
-        return is_ours, _POSTPONED_US if len(transaction.item_errors) > earlier_error_count else 0
+        has_failed = len(transaction.item_errors) > earlier_error_count  # `isolated` adds what it has caught.
+        return _TimerOutcome(is_ours, _POSTPONED_US if has_failed else 0)
+
+    def _may_have_lost_its_cleanup(self, state: RunState) -> bool:
+        """Return whether a run is cleaning up after a cancel on a worker that may have died.
+
+        Its deadline must not cut off the cleanup yet, because if the worker has died, the next worker does the cleanup.
+        """
+        if not state.owner or not state.cancel_deadline:
+            return False
+        return not self._worker.store.liveness.is_surely_alive(state.owner)
 
     def _take_schedule(self, name: str) -> bool:
         """Add a due schedule to this sweep and return True, unless it is postponed or a reduced batch is full."""
-        if name in self._retry_at_by_item or (
-            self._batch_size < _MAX_BATCH_SIZE and len(self._items) >= self._batch_size
-        ):
+        # Schedules count against the batch only while a failing item is being sought.
+        is_reduced_batch_full = self._batch_size < _MAX_BATCH_SIZE and len(self._items) >= self._batch_size
+        if name in self._retry_at_by_item or is_reduced_batch_full:
             return False
         self._items.append(name)
         return True
@@ -234,7 +265,7 @@ class DueTimers:
             if self._items and self._may_be_item_error(operation.error):
                 self._find_failing_item(operation.error)
             else:
-                self._arm(self._clock.now() + US_PER_S)
+                self._arm(self._clock.now() + _STORE_RETRY_US)
             return
         self._batch_size = min(2 * self._batch_size, _MAX_BATCH_SIZE)
         swept: _SweepResult = operation.result
@@ -268,7 +299,7 @@ class DueTimers:
 
     def _may_be_item_error(self, error: BaseException) -> bool:
         """Return whether a single item can have caused a commit's error, as opposed to a failure of the database."""
-        return isinstance(error, CorruptDatabaseError) or isinstance(error.__cause__, self._rejections)
+        return isinstance(error, CorruptDatabaseError) or isinstance(error.__cause__, self._data_errors)
 
     def _find_failing_item(self, error: BaseException) -> None:
         """After a failed commit, sweep again with a batch of one. If an item has failed alone, postpone it."""

@@ -37,22 +37,20 @@ def own_definitions(worker: Worker) -> dict[str, Definition]:
 
 
 def _definition_of(worker: Worker, workflow: Workflow[..., Any]) -> Definition:
-    schedule = workflow.schedule if worker.stores_schedules else None
-    is_served, selected = worker.serves(workflow), worker.claimer.selected
-    is_target = selected is None or workflow.name in selected
+    selected = worker.claimer.selected
     name, package = origin_of(workflow.function)
-    module = f"{package}.{name.partition('.')[0]}".lstrip(".")
-    codes, source = (workflow.code, workflow._input_code), workflow._source_version if workflow.version else ""
     return Definition(
-        *codes,
-        workflow.version,
-        workflow.queue,
-        is_served,
-        schedule,
-        is_target,
-        module,
-        source,
-        workflow.options.has_functions,
+        code=workflow.code,
+        input_code=workflow._input_code,
+        version=workflow.version,
+        queue=workflow.queue,
+        is_served=worker.serves(workflow),
+        schedule=workflow.schedule if worker.stores_schedules else None,
+        is_target=selected is None or workflow.name in selected,
+        # `name` begins with the module within its package, and `package` is empty for a module at the top level.
+        module=f"{package}.{name.partition('.')[0]}".lstrip("."),
+        source=workflow._source_version if workflow.version else "",
+        has_callbacks=workflow.options.has_functions,
     )
 
 
@@ -115,17 +113,20 @@ def resume_stopped_runs(worker: Worker) -> None:
         """Resume one batch of runs, and return whether more remain."""
         untried = []
         for key, workflow, queue, payload in transaction.rows("stopped_runs"):
-            if workflow not in definitions or not (queues is None or (queue or definitions[workflow].queue) in queues):
+            definition = definitions.get(workflow)
+            if definition is None:
+                continue
+            if queues is not None and (queue or definition.queue) not in queues:
                 continue
             with transaction.isolated(f"cannot continue the stopped run in row {key}"):
                 detail = decode(payload)
                 # If the run's input did not match, changed types of the parameters count as new code too.
-                code = (
-                    definitions[workflow].input_code if detail.get("key") == INPUT_KEY else definitions[workflow].code
-                )
+                code = definition.input_code if detail.get("key") == INPUT_KEY else definition.code
                 # A request without a list of tried codes is about another problem, so its run stays stopped.
-                if code not in (tried_codes(detail) or (code,)):
+                tried = tried_codes(detail)
+                if tried and code not in tried:
                     untried.append(_UntriedRun(key, code))
+        # A batch that resumes no run is passed over. The next commit would find the same batch again.
         for first in range(0, len(untried), _BATCH_SIZE):
             if any(transaction.for_each(resume, untried[first : first + _BATCH_SIZE])):
                 return first + _BATCH_SIZE < len(untried)
@@ -146,8 +147,10 @@ def wake_for_messages(worker: Worker, after: int = 0) -> None:
     """
 
     def wake_some(transaction: Transaction) -> int | None:
+        """Wake one batch of runs, and return the key after which the next batch begins; None if this was the last."""
         # The first query avoids a scan of all unfinished runs if there are no messages at all.
-        rows = transaction.rows("oldest_message") and transaction.rows("parked_with_messages", after, _BATCH_SIZE)
+        has_messages = transaction.rows("oldest_message")
+        rows = transaction.rows("parked_with_messages", after, _BATCH_SIZE) if has_messages else []
         new_code.wake_for_messages(transaction, (key for key, may_have_message in rows if may_have_message))
         return max(key for key, _ in rows) if len(rows) == _BATCH_SIZE else None
 

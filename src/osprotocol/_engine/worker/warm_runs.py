@@ -67,16 +67,16 @@ class WarmRuns:
 
     def add(self, attempt: Attempt) -> bool:
         """Keep an idle attempt if that is worthwhile and safe, and return whether it is kept."""
-        if (
-            not _is_worth_keeping(attempt)
-            or attempt.journal.last_event is None
-            or attempt.diagnostics.error is not None
-        ):
+        if not _is_worth_keeping(attempt):
             return False
-        key, size = attempt.claim.key, _estimated_size(attempt) + len(attempt.scheduler.branches) * _BRANCH_BYTES
-        if size > limits.WARM_BYTES or any(
-            has_cleanup(code, Context) for code in attempt.scheduler.suspended_code_by_branch.values()
-        ):
+        # The next claim continues from the last event. Code that has misused its context has to fail instead.
+        if attempt.journal.last_event is None or attempt.diagnostics.error is not None:
+            return False
+        key = attempt.claim.key
+        size = _estimated_size(attempt) + len(attempt.scheduler.branches) * _BRANCH_BYTES
+        if size > limits.WARM_BYTES:
+            return False
+        if any(has_cleanup(code, Context) for code in attempt.scheduler.suspended_code_by_branch.values()):
             return False
         # The timer gets an empty context. The loop holds even a cancelled timer for a while, and the current context
         # variables could keep an attempt alive.

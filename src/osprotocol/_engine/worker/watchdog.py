@@ -47,6 +47,7 @@ class Watchdog:
         if debugger.is_stopped():
             # The debugger's stop may last until just before the next check.
             self._debugged_until_s = monotonic_s() + limit_s
+        # Any stall that is long enough to report would include the debugger's stop.
         if monotonic_s() - self._debugged_until_s < limit_s:
             return
         call = callback_by_thread.get(self._loop_thread)
@@ -68,6 +69,7 @@ class Watchdog:
 
     def _check_branch(self, limit_s: float) -> None:
         """Warn if a branch of a run, in workflow code or an async step, has not yielded for at least `limit_s`."""
+        # The event loop may move on at any time, so the branch and its step are read once, together.
         stall = self._worker.stall
         branch, since_s = stall.branch, stall.since
         step = None if branch is None else branch.step

@@ -60,10 +60,14 @@ from osprotocol.protocol.run import RunOptions
 from osprotocol.workflow import Workflow, find_workflow
 
 _RETRY_S = 0.2
+"""The delay before a write is tried again after a failure of the store."""
 
 
 class Worker:
     """Executes runs of the workflows that this process defines. Except for `on_loop`, use it on the event loop.
+
+    Many parts share this object, and a few of its attributes are assigned from outside, as noted below. `Host` in
+    `_runtime/core/attempt.py` declares what attempts may use, so a change to those methods has to be made there too.
 
     Args:
         concurrency: how many runs execute at once. Runs that wait for people or timers do not count.
@@ -72,22 +76,23 @@ class Worker:
         queues: the queues whose runs the worker executes; None for all.
 
     Attributes:
-        key: the key of the worker's row in the table ``workers``; None until it has registered.
-        accepts_runs: whether the worker claims runs. False before it has registered, after an eviction and during
-            shutdown.
+        key: the key of the worker's row in the table ``workers``; None until it has registered. `Membership` assigns
+            it, and a new one after each eviction.
+        accepts_runs: whether the worker claims runs. `Membership` sets it after each registration. It is cleared by
+            `Claimer` when it notices an eviction, by `Membership.start_over`, and by `Shutdown`.
         attempts: the attempts that execute or linger, by run key.
         running: the steps that are executing.
         stall: which branch is executing on the event loop, and since when. `Watchdog` reads it.
         variables: the context variables of which each attempt gets a copy.
-        stores_schedules: whether the worker stores the schedules that workflows declare.
+        stores_schedules: whether the worker stores the schedules that workflows declare. `connect.py` sets it.
         replay_checks_in_progress: how many replay checks that `start_replay_check` started are in progress. Their runs
             are claimed, but have no attempt.
         skipped_event_by_run: the runs that this worker leaves to others, as the number of each run's last event by run
-            key. They match only other workers' code, or an ancestor's queue is paused. An entry is removed when its run
-            has a newer event, or when the workers or the pauses change.
+            key. They match only other workers' code, or an ancestor's queue is paused. `Claimer` and `Claim` add the
+            entries. One is removed when its run has a newer event, and all when the workers or the pauses change.
         make_attempt: creates an attempt. `EarlierRunsWarning` and the testing tools replace it to observe attempts.
-        on_joined: called when the worker has registered, or has new workflows or schedules. The engine then looks for
-            due timers.
+        on_joined: called when the worker has registered, or has new workflows or schedules. The engine assigns a
+            function that looks for due timers.
         errors_by_run: the exceptions of the failures that are being committed, for their alerts.
     """
 
@@ -132,7 +137,8 @@ class Worker:
         self.starts = StartCommands(writer, clock, ids)
         self.callbacks: Callbacks = Callbacks(self, self.tasks, self.serves)
         # Other objects implement these methods of `Host`. Binding them here saves a forwarding call.
-        self.start_command, self.start_child = self.starts.build, start_child
+        self.start_command = self.starts.build
+        self.start_child = start_child
         self.call_back = self.callbacks.call_back
         self.remember_options = self.callbacks.remember_options
         self.claimer = Claimer(self, self.warm, concurrency)
@@ -140,7 +146,9 @@ class Worker:
         self.processes = StepProcesses()
         self.step_limits: StepLimits = StepLimits(writer, clock)
         self.parent_clocks = ParentClocks(self)
-        self.log, self.warn_once, self.kill_steps = logs.add, logs.warn_once, self.processes.kill_steps
+        self.log = logs.add
+        self.warn_once = logs.warn_once
+        self.kill_steps = self.processes.kill_steps
         self.store_last_checkpoints = self.running.leave
         self.claimer.capacity.watch(concurrency)
         self.make_attempt: Callable[..., Attempt] = Attempt
@@ -207,6 +215,7 @@ class Worker:
         starts at once if `events` are all that it needs. In every other case, `_catch_up` continues in the background.
         """
         attempt = self.warm.take(state, workflow) if state.key in self.warm.copies else None
+        # `state.chapter` is the number of the chapter's first event.
         can_start_now = attempt is None and events[0].number == state.chapter
         if can_start_now and (state.attempt > 1 or state.origin is not None):
             # A retry or fork whose code uses patches must go through `_catch_up`, because `find_earlier_patches` runs
@@ -234,6 +243,7 @@ class Worker:
         """Bring a new or warm attempt up to date with the worker's shutdown, interrupt and paused queues."""
         if not self.accepts_runs:
             attempt.barrier.hold("shutdown")
+        # A warm attempt may still have a hold whose cause has ended since, so these two also release.
         if self._is_interrupted or "interrupt" in attempt.barrier.holds:
             attempt.barrier.set_interrupted(self._is_interrupted)
         if self.claimer.pauses or "queue" in attempt.barrier.holds:
@@ -243,7 +253,7 @@ class Worker:
         """Read the journal of an attempt, start or continue its code, and pass on the events that it missed."""
         from osprotocol._engine.worker.mismatches import find_earlier_patches  # Imported late; see `start_code`.
 
-        is_warm = attempt.scheduler.root is not None
+        is_warm = attempt.scheduler.root is not None  # Only code that has started has a root branch.
         missed = await catch_up(attempt, claimed, self.quarantine, find_earlier_patches)
         attempt.scheduler.set_loading(False)
         if not attempt.claim.is_over:
@@ -298,7 +308,8 @@ class Worker:
 
     def _free_slot(self, claim: Claim) -> None:
         """Account for an attempt that has left `attempts`. A lingering attempt has freed its slot already."""
-        self.claimer.on_stopped(claim.key, has_slot=self._lingering.pop(claim, None) is None)
+        has_slot = self._lingering.pop(claim, None) is None
+        self.claimer.on_stopped(claim.key, has_slot=has_slot)
         if not self.attempts:
             self._no_attempts_left.set()
 
@@ -325,7 +336,7 @@ class Worker:
         return True
 
     def release_claim(self, claimed: RunState) -> None:
-        """Release a run to all workers, if this claim on the run still holds.
+        """Release a run to all workers, if this claim on the run still holds. `claimed` is its state at the claim.
 
         This is also safe for a claim whose commit is in doubt. After a failure of the store, the release is retried for
         as long as the worker accepts runs.
@@ -337,7 +348,8 @@ class Worker:
             if claim not in self._releasing:
                 return
             state = transaction.state(claimed.key)
-            # A run that was claimed on a prediction has no id until its claim is acknowledged.
+            # A run that was claimed without being read (see `Claimer.on_announced`) has an empty id until the store
+            # acknowledges the claim.
             is_same_run = claimed.id in (state.id, "")
             is_ours = is_same_run and state.owner == self.key and state.epoch == claimed.epoch
             if is_ours and not state.is_final:

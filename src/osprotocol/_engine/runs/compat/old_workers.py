@@ -24,9 +24,8 @@ from osprotocol.workflow import Workflow
 
 _newer_start_options = attrgetter(*NEWER_OPTIONS)
 """Returns the values of the options of a start that release 0.2.0 does not know."""
-_newer_declared_options = attrgetter(
-    *NEWER_OPTIONS.keys() - {"queue"}
-)  # a workflow's own queue is not stored with its runs
+_newer_declared_options = attrgetter(*NEWER_OPTIONS.keys() - {"queue"})
+"""The same for the options that a workflow declares, except for its queue, which is not stored with its runs."""
 
 
 def format_of_start(workflow: Workflow[..., Any], data: bytes, options: RunOptions) -> int:
