@@ -10,7 +10,7 @@ see `_engine/worker/awaiting_slots.py`. A run is deadlocked if nothing that it w
 make progress. Anything that may end a wait, such as a timer or a person, counts as progress. In doubt, the search
 assumes progress, because a false report tells people to cancel a healthy run.
 
-A *moving* child (`RunState.children_moving`) is an awaited child run that does not wait for a person.
+A *moving* child (`RunState.children_moving`) is an unfinished child run that is not awaiting a person.
 
 Columns, queries and messages call a limit's queue ``line`` and a slot ``place``.
 """

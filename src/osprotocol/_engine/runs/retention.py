@@ -5,6 +5,9 @@ Each deletion takes `_DELETION_LOCK`, and then has three stages:
 1. `retention_facts` reads the facts about the runs.
 2. `retention_plan` decides from them which runs may be deleted. It also defines the terms, such as family and heir.
 3. `_delete_runs` deletes those runs. Only this stage changes them.
+
+A *family* is a run with all its descendants, its *members*. A *reply key* is the ``Idempotency-Key`` of an HTTP
+request, under which its response is stored. A new table with rows of a run needs an entry in `_DELETE_QUERIES`.
 """
 
 from __future__ import annotations
@@ -46,6 +49,9 @@ from osprotocol.protocol._pruning import KeptReason
 
 _DELETION_LOCK = "outlived runs"
 """The lock that every deletion takes. A deletion appends no event, so nothing else would make two of them conflict."""
+_ALL_RETRIES_STAY = 0
+"""The cutoff for expired runs, which is before the end of any run; see `retention_plan.is_dependent`. Each run has its
+own retention period, so any retry that still exists counts as one that stays."""
 _WRITE_CHECK_CHARACTERS = 32_768
 """How much `check_writable` writes: about as much as a small run needs."""
 _DELETE_QUERIES = (
@@ -164,8 +170,8 @@ def delete_expired_runs(transaction: Transaction, limit: int) -> None:
     keys = transaction.keys("outlived_runs", transaction.now, limit)
     deleted: set[int] = set()
     with transaction.isolated("cannot delete the runs whose keep= has passed"), transaction.savepoint():
-        # Each run has its own retention period, so any retry that still exists counts as one that stays.
-        plan = plan_deletion(read_families_to_prune(transaction, keys, cutoff=0), cutoff=0)
+        families = read_families_to_prune(transaction, keys, cutoff=_ALL_RETRIES_STAY)
+        plan = plan_deletion(families, cutoff=_ALL_RETRIES_STAY)
         _apply_prune(transaction, plan, None)
         deleted = plan.deleted
     transaction.execute_many("keep_longer", ((key, transaction.now) for key in keys if key not in deleted))
@@ -239,7 +245,7 @@ async def reclaim_space(store: Store, thread: DatabaseThread) -> None:
         except Exception as error:  # noqa: BLE001 - a job of the thread may not raise
             return error
 
-    outcome: bool | Exception = True
+    outcome: bool | Exception = True  # `Store.shrink` returns True while there is more to give back.
     try:
         while outcome is True:
             thread.submit(shrink, outcomes.put_nowait)

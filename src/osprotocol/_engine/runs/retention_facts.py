@@ -93,8 +93,8 @@ class ReferenceReader:
 
     def __init__(self, cutoff: int | None) -> None:
         self._cutoff = cutoff
-        # The first reference from a dependent to the family of this run, or of one of its predecessors.
         self._chain_dependent_by_key: dict[int, Reference | None] = {}
+        """By the key of a run, the first reference from a dependent to its family or to that of a predecessor."""
         self._unfinished_copy_by_seed: dict[str, str | None] = {}
         self._newest_retry_by_id: dict[str, RunState | None] = {}
 
@@ -107,9 +107,10 @@ class ReferenceReader:
                 return references
         # Deleting a run in the middle of a chain would make its predecessors look never retried, and so cut them off
         # from the later retries. Therefore a dependent of a predecessor also keeps this family.
-        root = transaction.state(family.root) if family.members else None
-        if root is not None and root.successor and (inherited := self._dependent_of_predecessors(transaction, root)):
-            references.append(inherited)
+        if family.members:
+            root = transaction.state(family.root)
+            if root.successor and (inherited := self._dependent_of_predecessors(transaction, root)):
+                references.append(inherited)
         return references
 
     def _direct_references(self, transaction: Transaction, members: set[int]) -> Iterator[Reference]:
@@ -122,6 +123,7 @@ class ReferenceReader:
                 yield UnfinishedCopy(copy_id, member_has_rejection=bool(rejections))
 
         runs = list(map(transaction.state, members))
+        # The child runs that no retry has continued yet may still be continued by the root's newest retry.
         children = [run for run in runs if run.parent in members and not run.successor]
         if children:
             root = next(run for run in runs if run.parent not in members)
@@ -131,6 +133,7 @@ class ReferenceReader:
 
     def _dependent_of_predecessors(self, transaction: Transaction, run: RunState) -> Reference | None:
         """Return the reference from a dependent of the oldest predecessor of a run that has any; else None."""
+        # Walk back to the first predecessor whose answer is cached, and then forward again, caching each answer.
         unchecked: list[int] = []  # newest first
         predecessor = read_predecessor(transaction, run)
         while predecessor is not None and predecessor.key not in self._chain_dependent_by_key:
@@ -163,6 +166,7 @@ class ReferenceReader:
         visited: list[str] = []
 
         def find_or_skip_ahead(run_id: str) -> RunState | None:
+            """Return the run with this id, or at once the last of its successors if that is cached."""
             later = self._newest_retry_by_id.get(run_id) or transaction.find(run_id)
             if later is not None:
                 visited.append(run_id)

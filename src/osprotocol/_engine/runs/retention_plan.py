@@ -39,7 +39,8 @@ class Parent:
 
     run_id: str
     is_final: bool
-    is_in_later_chapter: bool = False  # than the one that started the member; only read for an unfinished parent
+    is_in_later_chapter: bool = False
+    """Whether the parent has left the chapter that started the member. It is read only for an unfinished parent."""
 
 
 @dataclass(frozen=True)
@@ -168,6 +169,7 @@ def plan_heirs(deleted: Sequence[RunState], relative_by_seed: Mapping[str, str |
         deleted: all runs that are deleted together.
         relative_by_seed: for the seed of each deleted run, a retry, fork or original that remains; None if none does.
     """
+    # Begin with each run's nearest candidate. Then follow the candidates that are deleted too, up to one that remains.
     heir_by_id = {run.id: relative_by_seed[run.seed] or run.parent_id or run.started_in for run in deleted}
     for run_id, heir in heir_by_id.items():
         visited = {run_id}  # reused ids can make a cycle

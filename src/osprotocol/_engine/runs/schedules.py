@@ -7,7 +7,8 @@ ended. The pure rules are in `_lifecycle/schedules.py`, which this file imports 
 
 In the functions for a person's actions, `by` is the person's name, and `actor` is the user for whom a server acts,
 which takes precedence. A `period` describes the last restore from a backup. A tick that was due before the restore may
-already have run, so its run is held for a person's decision.
+already have run, so its run is held for a person's decision. `staged` lists the runs of one
+schedule that the transaction has changed, which queries do not show yet.
 """
 
 from __future__ import annotations
@@ -96,9 +97,9 @@ def _due_and_next(rows: RowsFunction, now: int) -> tuple[list[tuple[int, str]], 
     """
     coming = rows("coming_schedules", (_stored_names.get(), now))
     # The query returns the future due time in an extra row without a name.
-    return sorted((at, name) for at, name in coming if name is not None), next(
-        at for at, name in coming if name is None
-    )
+    next_at = next(at for at, name in coming if name is None)
+    due = sorted((at, name) for at, name in coming if name is not None)
+    return due, next_at
 
 
 @WorkflowCache
@@ -194,12 +195,16 @@ def _start_tick(
     if not _had_run(transaction, Tick(schedule.name, tick), staged):
         overlapped = _overlapped_runs(transaction, schedule, staged)
         if overlapped and schedule.overlap == "skip":
-            run_id, in_a_row = overlapped[0].id, schedule.skipped_in_a_row + 1
-            return schedule._replace(skipped=schedule.skipped + 1, skipped_for=run_id, skipped_in_a_row=in_a_row)
+            return schedule._replace(
+                skipped=schedule.skipped + 1,
+                skipped_for=overlapped[0].id,
+                skipped_in_a_row=schedule.skipped_in_a_row + 1,
+            )
         # A run that has already expired will never begin, so it must not cancel the previous run.
         if not start.is_expired(transaction.now):
             _cancel(transaction, schedule, overlapped)
-        hold_tick(transaction, transaction.apply(None, start).state.key, tick, period)
+        key = transaction.apply(None, start).state.key
+        hold_tick(transaction, key, tick, period)  # This holds the run only if a restore has put its tick in doubt.
     return schedule._replace(run=start.id, skipped_in_a_row=0)
 
 
@@ -239,8 +244,12 @@ def new_schedule(new: NewSchedule, now: int) -> Schedule:
         LimitExceededError: the input is too large.
     """
     options = new.options
-    single_run_options = (("idempotency_key", options.idempotency_key), ("start_at", options.start_at))
-    for name, value in (*single_run_options, ("connection", options.connection)):
+    single_run_options = (
+        ("idempotency_key", options.idempotency_key),
+        ("start_at", options.start_at),
+        ("connection", options.connection),
+    )
+    for name, value in single_run_options:
         if value is not None:
             raise InvalidOptionError(name, "is not allowed for a schedule, which starts one run each time")
     if isinstance(options.expires, datetime):
@@ -322,7 +331,9 @@ def backfill(
     """
     transaction.check_reply_key(actor)
     transaction.lock(f"schedule {name}")
-    schedule, end = _find(transaction, name), min(end, to_datetime(transaction.now))
+    schedule = _find(transaction, name)
+    end = min(end, to_datetime(transaction.now))
+    # One tick more than the limit is enough to show that there are too many.
     ticks = list(islice(ticks_between(schedule.timing, start, end), limits.BACKFILLED_RUNS + 1)) if start <= end else []
     if len(ticks) > limits.BACKFILLED_RUNS:
         subject = f"runs of schedule {name} in this period"
@@ -330,10 +341,12 @@ def backfill(
     transaction.audit("schedule.backfill", actor, None, {"schedule": name, "runs": len(ticks)}, by=by)
     starter = by if actor is None else actor.person
     deleted = deleted_ticks.find_deleted(transaction, name, ticks)
-    ids, staged, period = [], _staged_runs_by_schedule(transaction).get(name, []), restored_period(transaction)
+    staged = _staged_runs_by_schedule(transaction).get(name, [])
+    period = restored_period(transaction)
     transaction.prefetch("load_run_by_id", ((Tick(name, tick).run_id,) for tick in ticks))
     if transaction.is_dry_run:
         return []  # a dry run only collects reads, and the rest calls the user's code
+    ids = []
     for tick in ticks:
         command = _start_command(starts, schedule, tick)
         if not _exists(transaction, command.id, staged):
@@ -342,7 +355,8 @@ def backfill(
             command = command._replace(policy=with_starters(command.policy, (starter,)), expires_at=None)
             key = transaction.apply(None, _with_backfill_limit(schedule, command)).state.key
             # Only a tick after the backup was made can have had a run that the restored database lacks.
-            hold_tick(transaction, key, tick, period if period and tick > period["at"] else None)
+            is_after_backup = period and tick > period["at"]
+            hold_tick(transaction, key, tick, period if is_after_backup else None)
         ids.append(command.id)
     if len(ids) < len(ticks):
         _log.warning("backfill of schedule %s left out %d times whose runs were deleted", name, len(ticks) - len(ids))
@@ -370,7 +384,9 @@ def trigger(transaction: Transaction, starts: StartCommands, name: str, by: str,
     transaction.check_reply_key(actor)
     transaction.lock(f"schedule {name}")
     transaction.expect_read("unfinished_scheduled_runs", name)
-    schedule, staged = _find(transaction, name), _staged_runs_by_schedule(transaction).get(name, [])
+    schedule = _find(transaction, name)
+    staged = _staged_runs_by_schedule(transaction).get(name, [])
+    # The run's id derives from a tick, so a triggered run needs a tick of its own that has never had a run.
     candidates = schedules.ticks_for_trigger(schedule, transaction.now)
     tick = next(tick for tick in candidates if not _had_run(transaction, tick, staged))
     overlapped = _overlapped_runs(transaction, schedule, staged)

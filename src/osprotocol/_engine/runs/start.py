@@ -382,8 +382,9 @@ def _check_same_input(
     if existing.idempotency_key != start.idempotency_key:
         joined = rows("find_joined_key", (start.workflow, start.idempotency_key))
         if not joined:
-            return  # This start is the one that joins, so no earlier start has used its key.
-        _run, digest = joined[0]
+            return  # No earlier start with this key is stored, so there is nothing to compare with.
+        _run, joined_digest = joined[0]
+        digest = str(joined_digest)
     if digest == start.input_digest:
         return
     if unsorted_sets.is_former_digest(start, digest):

@@ -129,7 +129,11 @@ def free_slots_of(transaction: Transaction, worker: int, *, but: Container[SlotK
     """Free all slots that a worker holds, except those in `but`."""
     _open_queues_of(transaction).writes.flush()
     rows = transaction.rows("step_slots_of_worker", worker)
-    queue_name_by_slot = {slot: queue_name for *key, queue_name in rows if (slot := SlotKey._make(key)) not in but}
+    queue_name_by_slot = {}
+    for run, epoch, number, queue_name in rows:
+        slot = SlotKey(run, epoch, number)
+        if slot not in but:
+            queue_name_by_slot[slot] = queue_name
     _open_all(transaction, queue_name_by_slot.values())
     for slot, queue_name in queue_name_by_slot.items():
         _open(transaction, queue_name).free_slot(slot)
@@ -143,7 +147,7 @@ def rewrite_slots(transaction: Transaction, worker: int, held: Collection[StepSl
     _open_all(transaction, (slot.call.queue for slot in held))
     for slot in held:
         queue = _open(transaction, slot.call.queue)
-        queue.free_slot(slot.key)
+        queue.free_slot(slot.key)  # A slot that is still stored must not count twice.
         queue.add_slot(slot, worker)
 
 
@@ -176,6 +180,7 @@ def open_due(transaction: Transaction, first_at: int) -> int | None:
     """
     if first_at > transaction.now:
         return first_at
+    # The rows are ordered by their timers. The extra row has the next timer if the whole batch is due.
     rows = transaction.rows("due_step_limits", _MAX_QUEUES_PER_COMMIT + 1)
     due = [queue_name for queue_name, due_at in rows[:_MAX_QUEUES_PER_COMMIT] if due_at <= transaction.now]
     _open_all(transaction, due)
@@ -242,6 +247,7 @@ def _stopped_runs(transaction: Transaction) -> tuple[set[int], set[int]]:
 
 def _has_ended_attempt(before: RunState, run: RunState) -> bool:
     """Return whether the code that may have waited is gone: the run, its attempt or its chapter has ended."""
+    # `attempt_at` is when the current attempt began, and None between attempts.
     if before.is_final or before.attempt_at is None:
         return False
     return run.is_final or run.attempt_at is None or run.chapter != before.chapter

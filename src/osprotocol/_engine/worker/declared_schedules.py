@@ -4,7 +4,7 @@ During a deploy, workers with old and new code run side by side, and must not un
 lists its declarations in its row, and the newest code among the live workers that declare a schedule decides its rule.
 Code is as old as the first worker that had it, so an old worker that restarts changes nothing. A schedule is removed
 once no live worker declares it, by a worker that has the workflow without it. A schedule that was made by hand is never
-changed.
+changed. `Schedule.set_by` tells the two apart: it is `DECLARED`, or else the name of a person.
 """
 
 from __future__ import annotations
@@ -81,14 +81,19 @@ def _reconcile(transaction: Transaction, definitions: Mapping[str, Definition]) 
     has_stored, shadowed = False, set()
     for name in sorted(names):
         stored = next(map(Schedule._make, transaction.rows("find_schedule", name)), None)
-        rule, newest_rule = definitions[name].schedule, _newest_rule(workers, name)
+        own_rule = definitions[name].schedule
+        newest_rule = _newest_rule(workers, name)
+        is_made_by_hand = stored is not None and stored.set_by != DECLARED
         with transaction.isolated(f"cannot store the declared schedule of workflow {name}"):
-            if stored is not None and stored.set_by != DECLARED:
-                shadowed |= set() if rule is None else {name}
-            elif rule is not None and tuple(rule) == newest_rule:
-                has_stored |= _store_if_changed(transaction, name, rule, stored)
-            elif rule is None and newest_rule is None and stored is not None:
-                schedules.change(transaction, name, "delete", DECLARED, None)
+            if is_made_by_hand:
+                if own_rule is not None:
+                    shadowed.add(name)
+            elif own_rule is not None:
+                # Only a worker with the newest rule stores it, so that old code never undoes a deploy.
+                if tuple(own_rule) == newest_rule:
+                    has_stored |= _store_if_changed(transaction, name, own_rule, stored)
+            elif newest_rule is None and stored is not None:  # No live worker declares the schedule any longer.
+                schedules.change(transaction, name, "delete", by=DECLARED, actor=None)
     return has_stored, shadowed
 
 
@@ -111,6 +116,6 @@ def _store_if_changed(transaction: Transaction, name: str, rule: Sequence[str], 
         return False
     # If the workflow's default arguments cannot be stored, this raises now, and not at each tick.
     find_workflow(name).parameters.dump((), {})
-    new = NewSchedule(name, text, zone, "skip", name, b"{}", no_options())
-    schedules.put(transaction, schedules.new_schedule(new, transaction.now), DECLARED, None)
+    new = NewSchedule(name, rule=text, zone=zone, overlap="skip", workflow=name, data=b"{}", options=no_options())
+    schedules.put(transaction, schedules.new_schedule(new, transaction.now), by=DECLARED, actor=None)
     return True

@@ -22,7 +22,7 @@ from osprotocol._engine.runs.admission import LIMIT_SETTING_PREFIX, DeployedLimi
 from osprotocol._engine.worker.newest_code import newest_live_declaration
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import Quota, parse_policy
-from osprotocol._lifecycle.state import OWN_LIMIT
+from osprotocol._lifecycle.state import OWN_LIMIT, RunState
 from osprotocol._store.operations import FunctionOperation
 from osprotocol._store.reader import input_in, read_input
 from osprotocol._store.transaction import Transaction
@@ -71,7 +71,8 @@ class DeployedLimits:
 
         Existing runs are not moved until the next `update`.
         """
-        self._published, self._applied_inputs = _own_limits(), None
+        self._published = _own_limits()
+        self._applied_inputs = None
         self._writer.put(FunctionOperation(partial(_publish, worker_key=worker_key, workflows=dict(known_workflows()))))
 
     async def update(self, worker_key: int, live_workers: Sequence[object]) -> None:
@@ -80,7 +81,8 @@ class DeployedLimits:
         Nothing happens unless the limits or the live workers have changed since the last call. `live_workers` is used
         only for that comparison.
         """
-        workflows, self._published = dict(known_workflows()), _own_limits()
+        workflows = dict(known_workflows())
+        self._published = _own_limits()
         inputs = worker_key, live_workers, self._published
         if inputs != self._applied_inputs:
             changed = await self._writer.execute(partial(_publish, worker_key=worker_key, workflows=workflows))
@@ -94,6 +96,7 @@ class DeployedLimits:
         All workflows are handled together, because they may share a queue. Runs that have begun move first, and then
         the others by age.
         """
+        # Each batch returns where the next one begins, or None after the last. 0 and "" are before all keys and queues.
         for has_begun in (True, False):
             key: int | None = 0
             while key is not None:
@@ -126,6 +129,7 @@ def _publish(transaction: Transaction, worker_key: int, workflows: Mapping[str, 
     transaction.execute("put_worker_limits", worker_key, encode(own_limits))
     settings = {name.removeprefix(LIMIT_SETTING_PREFIX): value for name, value in transaction.rows("deployed_limits")}
     limited_without_setting = [name for (name,) in transaction.rows("workflows_in_line") if name not in settings]
+    # A workflow counts as changed until its setting has this process's limit and is marked as applied.
     changed = [
         name
         for name in dict.fromkeys((*own_limits, *settings, *limited_without_setting))
@@ -135,6 +139,7 @@ def _publish(transaction: Transaction, worker_key: int, workflows: Mapping[str, 
         _WorkerLimits(status, decode_or(code, dict, {}), decode_or(limits, dict, {}))
         for status, code, limits in (transaction.rows("limits_of_workers") if changed else ())
     ]
+    # Old code leaves the setting alone, so that it never undoes a deploy.
     to_deploy = [name for name in changed if _newest_limit(workers, name) == encode(own_limits.get(name))]
     for name in to_deploy:
         transaction.execute(
@@ -241,7 +246,9 @@ def requeue_if_outdated(transaction: Transaction, workflow: Workflow[..., Any], 
         it, after older runs.
     """
     state = transaction.state(key)
-    if state.attempt or (state.line is None and workflow.options.limit is None):
+    if state.attempt:
+        return False  # The run has begun.
+    if state.line is None and workflow.options.limit is None:
         return False
     admitted_under = DeployedLimit(state.limit_source, parse_policy(state.policy).quota)
     if state.limit_source == OWN_LIMIT or admitted_under == declared_limit(workflow):
@@ -249,7 +256,7 @@ def requeue_if_outdated(transaction: Transaction, workflow: Workflow[..., Any], 
     if _is_deployed(transaction, workflow):
         _move(transaction, workflow, key, for_quota=True)
         overflow.admit_queued_runs(transaction)
-    return transaction.state(key).event != state.event
+    return transaction.state(key).event != state.event  # A move adds an event to the run.
 
 
 def _move(transaction: Transaction, workflow: Workflow[..., Any], key: int, *, for_quota: bool = False) -> None:
@@ -260,16 +267,16 @@ def _move(transaction: Transaction, workflow: Workflow[..., Any], key: int, *, f
     """
     with transaction.isolated(f"a run of workflow {workflow.name} keeps its old limit"):
         state, limit, deployed = transaction.state(key), workflow.options.limit, declared_limit(workflow)
-        queue = None if limit is None else admission.queue_of(workflow, _input_for_key(transaction, key, limit), limit)
-        # Earlier releases stored no source. Such a run is taken to have its own limit if it is in another queue than
-        # the workflow's. The exception is a name with the same characters in another order, which comes from a key with
-        # an unsorted set.
-        is_respelled = "{" in (queue or "") and sorted(queue or "") == sorted(state.line or "")
-        has_own_limit = state.limit_source is None and state.line not in (None, queue) and not is_respelled
-        queue = admission.queue_of_child(transaction, queue, state.parent)
+        main_queue = None
+        if limit is not None:
+            main_queue = admission.queue_of(workflow, _input_for_key(transaction, key, limit), limit)
+        has_own_limit = _is_old_run_with_own_limit(state, main_queue)
+        queue = admission.queue_of_child(transaction, main_queue, state.parent)
         is_in_right_queue = state.limit_source is not None and state.line == queue
         is_outdated = for_quota and parse_policy(state.policy).quota != deployed.quota
-        if state.is_final or has_own_limit or (is_in_right_queue and not is_outdated):
+        if state.is_final or has_own_limit:
+            return
+        if is_in_right_queue and not is_outdated:
             return
         admission.lock_all(transaction, filter(None, (state.line, queue)))
         transaction.apply(key, c.ChangeLimit(queue, *deployed))
@@ -293,3 +300,17 @@ def _input_for_key(transaction: Transaction, key: int, limit: Limit) -> bytes:
     if data is None:
         raise RunNotFoundError(str(key))
     return data
+
+
+def _is_old_run_with_own_limit(state: RunState, declared_queue: str | None) -> bool:
+    """Guess whether a run of an earlier release, which stored no `RunState.limit_source`, got its limit from its start.
+
+    That is assumed if the run is in another queue than `declared_queue`, which its workflow's limit gives it.
+    """
+    if state.limit_source is not None or state.line is None or state.line == declared_queue:
+        return False
+    if declared_queue is None:
+        return True
+    # A name with the same characters in another order is the same queue, whose key has an unsorted set.
+    is_respelled = "{" in declared_queue and sorted(declared_queue) == sorted(state.line)
+    return not is_respelled

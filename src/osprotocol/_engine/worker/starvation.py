@@ -113,7 +113,7 @@ class StarvationDetector:
             is_served = workflow is not None and self._worker.serves(workflow, run.queue)
             if run.key in queued_keys or (run.ready_at is not None and is_served):
                 return True
-            if run.children_moving:  # the number of awaited children that can go on without a person
+            if run.children_moving:  # the number of unfinished children that are not awaiting a person
                 children = reader.rows("awaited_children", (run.key,))[: _MAX_DESCENDANTS - len(runs)]
                 runs += [reader.load(key) for (key,) in children]
         return False
