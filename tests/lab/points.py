@@ -103,7 +103,7 @@ CALLS = (
     Call("a run is deleted", retention, "delete"),
     Call("runs are pruned", retention, "prune"),
     Call("a backup is made", store, "backup"),
-    Call("a backup's file is made", backup, "translated"),
+    Call("a backup's file is made", backup, "translate_errors"),
     Call("a backup gets its name", Path, "rename", lambda path, target: path.suffix == ".part"),
     # Closing
     Call("the engine closes", EmbeddedEngine, "close"),

@@ -85,7 +85,7 @@ def test_a_cancel_runs_only_the_cleanups(asked: OnTerminal, folder: Path) -> Non
 def test_a_run_that_is_left_needs_no_resume(asked: OnTerminal, folder: Path, how: str | signal.Signals) -> None:
     if how == "hang up":
         with Path(os.devnull).open() as nothing:
-            os.dup2(nothing.fileno(), asked._our_handler_by_signal)
+            os.dup2(nothing.fileno(), asked._ours)
     elif isinstance(how, str):
         asked.type(how)
     else:
