@@ -17,7 +17,7 @@ from osprotocol import testing
 from osprotocol._introspection.lambdas import lambdas_in
 from osprotocol._runtime.calls.arguments import Arguments
 from osprotocol._runtime.stored.fingerprints import Fingerprint, IdentityDigests
-from osprotocol._values.tagged.data import class_named
+from osprotocol._values.tagged.class_names import class_named
 from tests.patience import PATIENCE_S
 from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout
 from tests.values.test_retries import WORLD, _fresh_world, behind_a_failure, outcome, question, transfer  # noqa: F401

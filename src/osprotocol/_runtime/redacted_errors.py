@@ -19,7 +19,7 @@ from osprotocol._introspection.tracebacks import TracebackEntry, build_traceback
 from osprotocol._runtime.failures import REMOTE_TRACEBACK, failed_items_of, text_of
 from osprotocol._text.alerts import Cause
 from osprotocol._values.redaction import redact_text
-from osprotocol._values.tagged.data import STAND_IN_MARKER
+from osprotocol._values.tagged.class_names import STAND_IN_MARKER
 from osprotocol.errors import RecordedTraceback, StepFailedError, StepTimedOutError
 
 _MOST_ERRORS, _MOST_FRAMES = 30, 100

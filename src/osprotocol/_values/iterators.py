@@ -12,7 +12,7 @@ The *kind* of a class, such as "atom" (immutable, without parts) or "record" (a 
 from __future__ import annotations
 
 import zlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
@@ -49,6 +49,7 @@ _ITEM_BYTES: Final = 40
 """An estimate of the memory for one item of a finished list: that of a number and the pointer to it."""
 _PLAIN_CLASSES: Final = JSON_CLASSES | {tuple}
 """The classes of plain data: those of JSON, and tuples."""
+_PICKLE_PROTOCOL: Final = 4
 _REDUCIBLE: Final = (date, datetime, time, timedelta, Decimal)
 """The immutable classes that can be rebuilt from the arguments that their `__reduce_ex__` returns."""
 
@@ -73,6 +74,13 @@ def is_lazy(cls: type) -> bool:
 class IteratorBudget:
     """The size limits that all iterators in one value share, and how much of them is used.
 
+    Each batch of items is held in one of three ways, which `_hold` chooses:
+
+        batch                                   held         counts toward
+        the first objects (not plain data)      unchanged    nothing, up to half of ``ITERATOR_BYTES``
+        anything else that has a JSON form      compressed   `limit_name` by its JSON, ``ITERATOR_BYTES`` by its memory
+        the rest                                unchanged    ``ITERATOR_BYTES``
+
     Args:
         value_name: how errors name the value, for example "result of step 'load'".
         limit_name: the name of the constant in `limits` that bounds the value's JSON.
@@ -81,16 +89,16 @@ class IteratorBudget:
         error: the exception that an iterator raised during validation, or None. Pydantic keeps only its text, so the
             validator saves it here for the codec to raise.
         _json_bytes: the length of the JSON of the batches that were compressed. It counts toward `limit_name`.
-        _uncompressed_bytes: the estimated memory of the first objects, which are held unchanged and count toward no
+        _exempt_bytes: the estimated memory of the first objects, which are held unchanged and count toward no
             limit.
         _memory_bytes: the estimated memory of everything else that is held. It counts toward ``ITERATOR_BYTES``.
     """
 
-    __slots__ = ("_json_bytes", "_limit_name", "_memory_bytes", "_uncompressed_bytes", "_value_name", "error")
+    __slots__ = ("_exempt_bytes", "_json_bytes", "_limit_name", "_memory_bytes", "_value_name", "error")
 
     def __init__(self, value_name: str, limit_name: str) -> None:
         self._value_name, self._limit_name = value_name, limit_name
-        self._json_bytes = self._uncompressed_bytes = self._memory_bytes = 0
+        self._json_bytes = self._exempt_bytes = self._memory_bytes = 0
         self.error: Exception | None = None
 
     def drain(self, iterable: Iterable[Any]) -> list[Any]:
@@ -102,19 +110,23 @@ class IteratorBudget:
             LimitExceededError: the items exceed a limit, together with those of the value's earlier iterators.
         """
         # The value's earlier iterators may already have exceeded the limit.
-        self._add_memory(0)
-        iterator, batches, batch_size = iter(iterable), list[Iterable[Any]](), 1
+        self._check_memory()
+        iterator = iter(iterable)
+        batches: list[Iterable[Any]] = []
+        batch_size = 1
         while batch := list(islice(iterator, batch_size)):
-            bytes_before = self._json_bytes + self._uncompressed_bytes + self._memory_bytes
+            bytes_before = self._counted_bytes()
             # The garbage collector is paused, because compressing creates many objects and no cycles to collect.
             batches.append(with_gc_paused(self._hold, batch))
-            is_small = (
-                self._json_bytes + self._uncompressed_bytes + self._memory_bytes - bytes_before < _TARGET_BATCH_BYTES
-            )
+            is_small = self._counted_bytes() - bytes_before < _TARGET_BATCH_BYTES
             batch_size = min(2 * batch_size, _MAX_BATCH_ITEMS) if is_small else max(batch_size // 2, 1)
         items = list(chain.from_iterable(batches))
         self._memory_bytes += _ITEM_BYTES * len(items)  # checked when the next iterator is read
         return items
+
+    def _counted_bytes(self) -> int:
+        """Return the sum of all three counts, whose growth measures a batch however it is held."""
+        return self._json_bytes + self._exempt_bytes + self._memory_bytes
 
     def _hold(self, batch: list[Any]) -> Iterable[Any]:
         """Count a batch toward the limits, and return an iterable that yields its items later.
@@ -124,8 +136,8 @@ class IteratorBudget:
         held unchanged, and counts by its memory.
         """
         classes = classes_in(batch)
-        if self._uncompressed_bytes < limits.ITERATOR_BYTES // 2 and not classes <= _PLAIN_CLASSES:
-            self._uncompressed_bytes += _estimate_memory(batch)
+        if self._exempt_bytes < limits.ITERATOR_BYTES // 2 and not classes <= _PLAIN_CLASSES:
+            self._exempt_bytes += _estimate_memory(batch)
             return batch
         with suppress(PydanticSerializationError, RecursionError):
             if not any(map(is_lazy, classes)):  # writing a nested iterator would consume it
@@ -149,8 +161,9 @@ class IteratorBudget:
         """
         classes: list[Any] = list(set(map(type, values)))
         if SCALARS.issuperset(classes):
-            compressed = zlib.compress(to_json(values), 1)
+            compressed = zlib.compress(to_json(values), zlib.Z_BEST_SPEED)
             self._add_memory(len(compressed))
+            # `map` delays the decompression until the first item is needed.
             return chain.from_iterable(map(from_json, map(zlib.decompress, [compressed])))
         # Compress the values of each class separately, with a column that says which class comes next.
         if len(classes) > 1:
@@ -159,35 +172,43 @@ class IteratorBudget:
                 for cls in classes
             ]
             class_indexes = self._hold_compressed(list(map(classes.index, map(type, values))), ancestor_ids)
+            # For each index, take the next value of that class.
             return map(next, map(groups.__getitem__, class_indexes))
-        cls, value_by_address = classes[0], dict(zip(map(object_id, values), values, strict=True))
+        cls = classes[0]
+        value_by_address = dict(zip(map(object_id, values), values, strict=True))
         if not ancestor_ids.isdisjoint(value_by_address):
             return self._hold_uncompressed(values)  # a value contains itself
         pack = partial(self._hold_compressed, ancestor_ids=ancestor_ids.union(value_by_address))
         # An object that occurs several times, such as an enum member, is compressed once and referred to by index.
         if len(value_by_address) < len(values):
             index_by_address = dict(zip(value_by_address, count()))
-            distinct_copies = cache(
-                partial(list[Any], self._hold_compressed(list(value_by_address.values()), ancestor_ids))
-            )
-            return (
-                distinct_copies()[index] for index in pack([index_by_address[object_id(value)] for value in values])
-            )
+            distinct = self._hold_compressed(list(value_by_address.values()), ancestor_ids)
+            distinct_copies = cache(partial(list[Any], distinct))  # rebuilds them once, on the first call
+            indexes = pack([index_by_address[object_id(value)] for value in values])
+            return (distinct_copies()[index] for index in indexes)
+        return self._hold_by_parts(cls, values, pack)
+
+    def _hold_by_parts(self, cls: Any, values: list[Any], pack: Callable[[list[Any]], Iterator[Any]]) -> Iterator[Any]:
+        """Continue `_hold_compressed` for distinct objects of the class `cls`, by taking them apart into columns.
+
+        `pack` compresses one column, and returns a lazy iterator over copies of its values.
+        """
         # Collections, including named tuples, become a column of all their items and a column of their lengths.
         if cls in (list, tuple, set, frozenset) or (issubclass(cls, tuple) and hasattr(cls, "_make")):
             constructor = getattr(cls, "_make", cls)
-            return map(constructor, map(islice, repeat(pack(flatten(values))), pack(list(map(len, values)))))
+            return map(constructor, _split(pack(flatten(values)), pack(list(map(len, values)))))
         # Dicts that all have the same keys get a column for each key.
         if cls is dict and (table := DictTable(values)).names:
             rows = zip(*[pack(column) for _, column in table.columns()], strict=True)
             return map(dict, map(zip, repeat(table.names), rows))
         if cls is dict:
             pairs = zip(pack(flatten(values)), pack(flatten(map(dict.values, values))), strict=True)
-            return map(dict, map(islice, repeat(pairs), pack(list(map(len, values)))))
+            return map(dict, _split(pairs, pack(list(map(len, values)))))
         if cls is bytes:
             return map(bytes.fromhex, pack(list(map(bytes.hex, values))))
         if cls in _REDUCIBLE or issubclass(cls, PurePath):
-            return starmap(cls, pack([value.__reduce_ex__(4)[1] for value in values]))
+            # For pickle, `__reduce_ex__` returns the class and then the arguments of its constructor.
+            return starmap(cls, pack([value.__reduce_ex__(_PICKLE_PROTOCOL)[1] for value in values]))
         # These objects have all their state in attributes, so the dicts of their attributes are enough.
         if cls is UUID or (kind_of_class(cls) == "record" and not is_native(cls)):
             return map(partial(_build_instance, cls), pack(list(map(attributes_of, values))))
@@ -201,6 +222,9 @@ class IteratorBudget:
     def _add_memory(self, memory_bytes: int) -> None:
         """Add to the memory in use, and raise `LimitExceededError` if the total exceeds ``ITERATOR_BYTES``."""
         self._memory_bytes += memory_bytes
+        self._check_memory()
+
+    def _check_memory(self) -> None:
         self._check_limit(
             f"the objects that iterators yield for the {self._value_name}", self._memory_bytes, "ITERATOR_BYTES"
         )
@@ -209,6 +233,11 @@ class IteratorBudget:
     def _check_limit(value_name: str, size: int, limit_name: str) -> None:
         if size > (limit := getattr(limits, limit_name)):
             raise LimitExceededError(value_name, size, limit_name, limit)
+
+
+def _split(items: Iterator[Any], lengths: Iterator[int]) -> Iterator[Iterator[Any]]:
+    """Lazily split items into consecutive groups of the given lengths. Each group must be consumed before the next."""
+    return map(islice, repeat(items), lengths)
 
 
 def _estimate_memory(values: list[Any]) -> int:

@@ -56,8 +56,9 @@ def values_with_metadata(body: bytes) -> dict[str, str]:
     """
     if not contains_metadata(body):
         return {}
-    parts = split_json(body.decode())
-    text_by_name: dict[str, Any] = dict(zip(map(json.loads, parts[::2]), parts[1::2], strict=True))
+    texts = split_json(body.decode())
+    key_texts, value_texts = texts[::2], texts[1::2]
+    text_by_name: dict[str, Any] = dict(zip(map(json.loads, key_texts), value_texts, strict=True))
     if text_by_name.get(LIST_FIELD, "").startswith("["):
         text_by_name[LIST_FIELD] = split_json(text_by_name[LIST_FIELD])
     return {pointer: text for pointer, text in _values_in(text_by_name).items() if metadata_of(text)}
@@ -78,7 +79,7 @@ def with_notes(body: bytes, text_by_pointer: Mapping[str, str | bytes]) -> bytes
     if not entries:
         return body
     head, _, whitespace = body.rpartition(b"}")
-    return b'%b,"notes":%b}%b' % (head, to_json(entries), whitespace)
+    return b'%b,"%b":%b}%b' % (head, NOTES.encode(), to_json(entries), whitespace)
 
 
 def without_notes(body: bytes) -> bytes:
@@ -103,7 +104,8 @@ def without_notes(body: bytes) -> bytes:
 def without_named_notes(fields: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return a parsed response without the entries in ``notes`` whose key is a name instead of a JSON Pointer.
 
-    Such entries are not type metadata, and `metadata_in` would reject them.
+    A server also uses the field to tell the Python client facts about a response, such as that a request is an
+    interrupt. Such entries are not type metadata, and `metadata_in` would reject them.
     """
     if not fields.get(NOTES):
         return fields
@@ -111,7 +113,7 @@ def without_named_notes(fields: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def metadata_in(body: bytes, fields: Mapping[str, Any]) -> dict[str, str]:
-    """Return the type metadata of a body's values by JSON Pointer.
+    """Restore the order of keys in a received body's values, and return their type metadata by JSON Pointer.
 
     The metadata comes from the ``notes`` field, or from the whitespace after each value if that field is absent or
     empty.

@@ -19,7 +19,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from itertools import pairwise
-from typing import Any
+from typing import Any, Literal
 
 from pydantic_core import from_json, to_json
 
@@ -85,7 +85,9 @@ def redact_text(text: str, *, fully: bool = False) -> str:
     """Redact tokens in a text; with `fully`, also the values after ``password=`` and the like."""
     if _may_have_token(text):
         text = _TOKEN.sub(MASK, text)
-    return _LABELLED_SECRET.sub(lambda match: match[1] + MASK, text) if fully and _may_name_secret(text) else text
+    if fully and _may_name_secret(text):
+        text = _LABELLED_SECRET.sub(lambda match: match[1] + MASK, text)
+    return text
 
 
 def _may_name_secret(text: str) -> bool:
@@ -105,7 +107,8 @@ def redact(value: Any, *, fully: bool, schema: Mapping[str, Any] | None = None) 
         fully: also redact what a name or the schema marks as secret.
         schema: the value's JSON Schema, for its ``format: password`` and ``writeOnly``.
     """
-    return _redact(value, fully, branches_at(schema) if fully and schema else [], schema or {}, 0)
+    branches = branches_at(schema) if fully and schema else []
+    return _redact(value, fully, branches, root=schema or {}, depth=0)
 
 
 def with_secrets_schema(text: str, secrets_schema: Schema | None) -> str:
@@ -155,7 +158,9 @@ def mask_declared_secrets(value: Any, schema: Schema | None, branches: list[Sche
     """
     if not schema or value is None or branches == []:
         return value
-    if is_declared_secret(branches := branches or branches_at(schema)):
+    if branches is None:
+        branches = branches_at(schema)
+    if is_declared_secret(branches):
         return MASK
     if isinstance(value, dict):
         return {
@@ -178,13 +183,12 @@ def redact_json(data: bytes, *, fully: bool, schema: Mapping[str, Any] | None = 
     if not fully and _TOKEN.search(data.decode("utf-8", "replace")) is None:
         return data
     value = from_json(data)
-    redacted = redact(
-        mask_declared_secrets(value, secrets_schema_of(data)) if fully else value, fully=fully, schema=schema
-    )
+    masked = mask_declared_secrets(value, secrets_schema_of(data)) if fully else value
+    redacted = redact(masked, fully=fully, schema=schema)
     return data if redacted is value else to_json(redacted)
 
 
-def secrecy_of_name(name: str) -> str | None:
+def secrecy_of_name(name: str) -> Literal["all", "text"] | None:
     """Return which values of a field are secret, judging by the words in the field's name.
 
     The result is ``"all"`` for a name such as ``apiKey``, and None for an ordinary name. It is ``"text"`` for a name
@@ -208,21 +212,22 @@ def _redact(value: Any, fully: bool, branches: list[Schema], root: Schema, depth
     if isinstance(value, str):
         return redact_text(value, fully=fully)
     if isinstance(value, Mapping):
-        redacted = {
-            # A key can be a token too, as in a mapping by token.
-            redact_text(str(name)): MASK
-            if fully and is_secret_field(name, child)
-            else _redact(child, fully, branches and child_branches(branches, name, root), root, depth + 1)
-            for name, child in value.items()
-        }
-        # A redacted key is missing from the new dict. The dict itself serves as a default that no child can be.
+        redacted = {}
+        for name, child in value.items():
+            key = redact_text(str(name))  # A key can be a token too, as in a mapping by token.
+            if fully and is_secret_field(name, child):
+                redacted[key] = MASK
+            else:
+                inner_branches = child_branches(branches, name, root) if branches else branches
+                redacted[key] = _redact(child, fully, inner_branches, root, depth + 1)
+        # A key that was redacted is missing from the new dict.
         is_unchanged = len(redacted) == len(value) and all(
-            redacted.get(name, redacted) is child for name, child in value.items()
+            name in redacted and redacted[name] is child for name, child in value.items()
         )
         return value if is_unchanged else redacted
     if isinstance(value, list | tuple):
         items = [
-            _redact(child, fully, branches and child_branches(branches, index, root), root, depth + 1)
+            _redact(child, fully, child_branches(branches, index, root) if branches else branches, root, depth + 1)
             for index, child in enumerate(value)
         ]
         return value if all(new is old for new, old in zip(items, value, strict=True)) else items
@@ -282,7 +287,7 @@ class StreamRedactor:
 
     def add(self, piece: str) -> str:
         """Add a piece and return the text that is now safe to show."""
-        text, position = self._buffer + piece, self._emitted_length
+        text = self._buffer + piece
         may_have_token = _may_have_token(text)
         secret_spans = [match.span() for match in _TOKEN.finditer(text)] if may_have_token else []
         if self._fully:
@@ -290,12 +295,16 @@ class StreamRedactor:
         # A secret that reaches the end of the text may continue in the next piece, so it is held back.
         unfinished_starts = [start for start, end in secret_spans if end == len(text)]
         ends_in_secret = bool(unfinished_starts)
-        # So is text that may become a secret. Multiplying by a bool includes a pattern only where it applies.
-        for pattern in [_PARTIAL_TOKEN] * may_have_token + [_PARTIAL_QUOTED_SECRET] * self._fully:
-            partial = pattern.search(text)
-            if partial is not None and len(text) - partial.start() <= _MAX_SECRET_CHARACTERS:
-                unfinished_starts.append(partial.start())
-        safe_end, output = min(unfinished_starts, default=len(text)), ""
+        # So is text that may become a secret.
+        if may_have_token:
+            unfinished_starts += _partial_starts(_PARTIAL_TOKEN, text)
+        if self._fully:
+            unfinished_starts += _partial_starts(_PARTIAL_QUOTED_SECRET, text)
+        safe_end = min(unfinished_starts, default=len(text))
+
+        # Emit the text from `position` up to `safe_end`, with a mask for each secret.
+        output = ""
+        position = self._emitted_length
         for start, end in sorted(secret_spans):
             # Skip the secrets that are held back, and those that were already masked.
             if start < safe_end and end > position:
@@ -303,9 +312,20 @@ class StreamRedactor:
                 position = end
         output += text[position:safe_end]
         position = max(position, safe_end)
+
+        # Keep the rest, and some text before it, which may have the label of a secret that is still to come.
         context_start = max(0, safe_end - _CONTEXT_CHARACTERS)
-        self._buffer, self._emitted_length = text[context_start:], position - context_start
+        self._buffer = text[context_start:]
+        self._emitted_length = position - context_start
         # Bound the memory for a very long secret. Its two ends are enough to recognize it.
         if ends_in_secret and len(self._buffer) > _MAX_SECRET_CHARACTERS:
             self._buffer = self._buffer[: 2 * _CONTEXT_CHARACTERS] + self._buffer[-_CONTEXT_CHARACTERS:]
         return output
+
+
+def _partial_starts(pattern: re.Pattern[str], text: str) -> list[int]:
+    """Return a list of the index at which an unfinished secret begins; empty if there is none, or it is too long."""
+    match = pattern.search(text)
+    if match is None or len(text) - match.start() > _MAX_SECRET_CHARACTERS:
+        return []
+    return [match.start()]

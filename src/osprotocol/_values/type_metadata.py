@@ -7,6 +7,8 @@ JSON parser ignores trailing whitespace, so the metadata needs no column and goe
 The metadata is `_PREFIX`, followed by the bits of the notes' deflated JSON, with a space for 0 and a tab for 1. JSON
 cannot have a literal tab in a string, so no user data looks like metadata. Stored values have this format, so it must
 never change.
+
+`metadata_for` encodes notes, `metadata_of` cuts the encoded metadata from a text, and `notes_in` decodes it.
 """
 
 from __future__ import annotations
@@ -63,11 +65,9 @@ def metadata_for(notes: Notes | None) -> str:
         return ""
     notes_json = to_json(notes)
     # Long notes bypass the cache, which would keep them in memory.
-    return (
-        _encode_metadata(notes_json)
-        if len(notes_json) <= _MAX_CACHED_BYTES
-        else _encode_metadata.__wrapped__(notes_json)
-    )
+    if len(notes_json) > _MAX_CACHED_BYTES:
+        return _encode_metadata.__wrapped__(notes_json)
+    return _encode_metadata(notes_json)
 
 
 @lru_cache(maxsize=256)  # values of one type mostly have the same notes
@@ -154,13 +154,16 @@ def metadata_of_field(text: str, name: str) -> str:
     """
     try:
         notes = notes_in(text)
-        # The notes "exact" and `PROVENANCE` exist only on a whole value, so the field inherits them.
-        field_notes = notes.get("fields", {}).get(name, {}) | {key: True for key in notes if key == "exact"}
-        # The layout says where the classes are. Under ".", it has a layout for each key of the outermost dict.
+        field_notes = notes.get("fields", {}).get(name, {})
+        # Two notes exist only on a whole value, so the field inherits them. "exact" selects the validator to read with.
+        if "exact" in notes:
+            field_notes = field_notes | {"exact": True}
+        # The provenance is a list that begins with the layout, a tree that says which class was where. Under ".", that
+        # tree has a subtree for each key of the outermost dict. The field's subtree becomes its whole layout.
         layout, *other_provenance = notes.get(PROVENANCE, [{}])
-        return metadata_for(
-            field_notes | ({PROVENANCE: [layout["."][name], *other_provenance]} if name in layout.get(".", ()) else {})
-        )
+        if name in layout.get(".", ()):
+            field_notes = field_notes | {PROVENANCE: [layout["."][name], *other_provenance]}
+        return metadata_for(field_notes)
     except (ValueError, AttributeError, TypeError) as error:
         raise InvalidValueError("answer", (("$", f"cannot be restored: {error}"),)) from None
 
@@ -182,7 +185,7 @@ def item_spans(text: str) -> list[slice]:
         start = _skip(_SEPARATORS, text, end)
         if text[start] in "]}":
             return spans
-        end = _SKIPPING_DECODER.raw_decode(text, start)[1]
+        _, end = _SKIPPING_DECODER.raw_decode(text, start)
         spans.append(slice(start, end))
 
 

@@ -10,7 +10,7 @@ from typing import Any
 from django.conf import settings
 from django.utils import timezone
 
-from osprotocol._values.tagged.data import stored_class_name, subclass_named
+from osprotocol._values.tagged.class_names import stored_class_name, subclass_named
 from osprotocol.django import tasks_api
 from osprotocol.django._task_packages import package_of_task
 from osprotocol.errors import RunCancelledError, RunFailedError

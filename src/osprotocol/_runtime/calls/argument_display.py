@@ -25,7 +25,7 @@ from osprotocol._values.json import encode
 from osprotocol._values.redaction import MASK, is_declared_secret, mask_declared_secrets, redact
 from osprotocol._values.schemas.reader import branches_at
 from osprotocol._values.serialization.declared_secrets import mask_secrets, schema_with_secrets, secrets_of_type
-from osprotocol._values.serialization.excerpts import may_be_encrypted, serialized_form
+from osprotocol._values.serialization.excerpts import is_hidden_by_serializers, serialized_form
 
 _EXCERPT_LENGTHS = (512, 128, 32, 8, 0)
 """The lengths to which `excerpt` cuts long strings and containers, one after another, until the excerpt fits."""
@@ -62,7 +62,7 @@ def serialized_arguments(
 
 def is_last_encrypted(function: Callable[..., Any], args: tuple[Any, ...]) -> bool:
     """Return whether the last positional argument of a call may have a part that its serializer encrypts."""
-    return may_be_encrypted(args[-1], _declared_type(args[-1], function, len(args) - 1))
+    return is_hidden_by_serializers(args[-1], _declared_type(args[-1], function, len(args) - 1))
 
 
 def _declared_type(value: Any, function: Callable[..., Any] | None, slot: int | str) -> Any:

@@ -22,7 +22,7 @@ from typing import Any, NamedTuple
 from osprotocol._definition.callables import is_member, layers_at
 from osprotocol._runtime.failures import REMOTE_TRACEBACK, format_safely, summary_of, text_of, traceback_of
 from osprotocol._runtime.processes.imports import MAIN, MAIN_ALIAS
-from osprotocol._values.tagged.data import subclass_named
+from osprotocol._values.tagged.class_names import subclass_named
 from osprotocol._values.tagged.exceptions import (
     allocate_exception,
     native_fields,

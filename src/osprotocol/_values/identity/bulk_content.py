@@ -8,6 +8,11 @@ and is then read item by item.
 A digest needs only the `repr` of each (path, description) fact, which is called a *line* here, so the lines are built
 directly as strings. Any change to `ContentReader` must be mirrored here; `tests/values/test_columns.py` checks that the
 two agree.
+
+A value's *content* is the JSON data that stands for it. A *path* is a nested pair (path of the parent, key), with None
+for the root. So a tuple at ``value[0]`` has the line ``((None, 0), 'tuple')``. `types` has the facts that JSON omits,
+such as classes, and `keys` has the keys of the dicts outside of records. `content.py` defines both, and
+`inspection/kinds.py` defines *records* (models, dataclasses) and *atoms* (immutable values without parts).
 """
 
 from __future__ import annotations
@@ -69,6 +74,7 @@ class BulkContentReader(ContentReader):
         return [*map(repr, self.keys), *self._column_key_lines]
 
     def _read_items(self, items: Any, keys: Any, path: Path) -> list[Any]:
+        """Override `ContentReader._read_items`, to try columns first for a long container."""
         if len(items) >= MIN_BULK_ITEMS and self._may_use_columns:
             reader, parent_path = _ColumnReader(), repr(path)
             try:
@@ -122,7 +128,9 @@ class _ColumnReader:
             NotColumnarError: a value cannot be read by columns, for example because it is not data, contains itself or
                 is very deeply nested.
         """
-        if len(ancestor_ids[0]) + len(ancestor_ids) > limits.JSON_DEPTH:
+        # The first set has one address for each outer level, and each further set is one level.
+        depth = len(ancestor_ids[0]) + len(ancestor_ids)
+        if depth > limits.JSON_DEPTH:
             raise NotColumnarError
         return columns.map_by_class(partial(self._read_same_class, ancestor_ids, in_record), values, paths)
 
@@ -140,7 +148,7 @@ class _ColumnReader:
             return _sorted_members(values)
         ids = set(map(object_id, values))
         if not all(map(ids.isdisjoint, ancestor_ids)):
-            raise NotColumnarError
+            raise NotColumnarError  # A value may contain itself.
         ancestor_ids = (*ancestor_ids, ids)
         if cls is dict:
             return self._read_dicts(DictTable(values), paths, ancestor_ids, in_record)
@@ -148,6 +156,7 @@ class _ColumnReader:
             self.types += _lines(paths, cls.__name__)
         if cls is list or cls is tuple:
             return self._read_sequences(values, paths, ancestor_ids, in_record)
+        # `ContentReader` has a special rule for the fields of these classes.
         if (cls.__module__, cls.__name__) in NEWER_FIELDS:
             raise NotColumnarError
         # This raises NotColumnarError for anything other than models and dataclasses.
@@ -155,14 +164,17 @@ class _ColumnReader:
         if not table.has_text_keys:
             raise NotColumnarError
         if issubclass(cls, BaseModel):
-            # Add the line ((path, name), 'set') for each optional field that a model has set.
-            fields_sets = list(map(FIELDS_SET_OF, values))
-            for name in [name for name, field in cls.__pydantic_fields__.items() if not field.is_required()]:
+            self._add_lines_for_set_fields(cls, values, paths)
+        return self._read_fields(table, paths, ancestor_ids, in_record=True)
+
+    def _add_lines_for_set_fields(self, cls: type[BaseModel], models: list[Any], paths: list[str]) -> None:
+        """Add the line ``((path, name), 'set')`` for each optional field that a model has explicitly set."""
+        fields_sets = list(map(FIELDS_SET_OF, models))
+        for name, field in cls.__pydantic_fields__.items():
+            if not field.is_required():
+                paths_with_field = compress(paths, map(contains, fields_sets, repeat(name)))
                 suffix = f", {name!r}), 'set')"
-                self.types += [
-                    f"(({path}{suffix}" for path in compress(paths, map(contains, fields_sets, repeat(name)))
-                ]
-        return self._read_fields(table, paths, ancestor_ids, True)
+                self.types += [f"(({path}{suffix}" for path in paths_with_field]
 
     def _read_sequences(
         self, values: list[Any], paths: list[str], ancestor_ids: tuple[set[int], ...], in_record: bool
@@ -178,9 +190,10 @@ class _ColumnReader:
     ) -> list[Any]:
         """Add a line with the sorted keys of each non-empty dict, and return the content of each dict."""
         lines = self.types if in_record else self.keys
-        if table.names:
+        if table.names:  # All dicts have the same keys.
             lines += _lines(paths, repr(sorted(table.names)))
         elif table.has_text_keys:
+            # The description is itself the `repr` of a list, so the line has a `repr` of a `repr`.
             lines += [
                 f"({path}, {repr(sorted(mapping))!r})"
                 for path, mapping in zip(paths, table.dicts, strict=True)
@@ -195,6 +208,7 @@ class _ColumnReader:
     ) -> list[Any]:
         """Return a copy of each dict in a table, with its values replaced by their content."""
         rows = list(map(dict.copy, table.dicts))
+        # `align_with_column` takes one entry per dict, and returns for each value in a column the entry of its dict.
         for keys, values in table.columns():
             classes = set(map(type, values))
             # Scalars and lists of scalars are their own content, and add no lines.
@@ -222,26 +236,32 @@ class _ColumnReader:
 
     def _read_distinct(self, values: list[Any], paths: list[str]) -> list[Any]:
         """Read a column of other immutable values, such as enum members, reading each distinct object once."""
-        reader, ids = ContentReader(is_portable=True), list(map(object_id, values))
-        contents = {object_id: reader.read(value) for object_id, value in dict(zip(ids, values, strict=True)).items()}
+        reader = ContentReader(is_portable=True)
+        addresses = list(map(object_id, values))
+        value_by_address = dict(zip(addresses, values, strict=True))
+        contents = {address: reader.read(value) for address, value in value_by_address.items()}
         # The result for such a value depends on `is_portable`, which this class does not know.
         if reader.has_legacy_digest:
             raise NotColumnarError
         # The value of an enum member can have parts of its own, whose facts would need their real paths.
         if len(reader.types) != len(contents) or reader.keys or reader.live:
             raise NotColumnarError
-        texts = {object_id: repr(text) for object_id, (_, text) in zip(contents, reader.types, strict=True)}
-        self.types += [f"({path}, {texts[object_id]})" for path, object_id in zip(paths, ids, strict=True)]
+        # Each distinct value has added exactly one fact, so the facts are in the order of `contents`.
+        texts = {address: repr(text) for address, (_, text) in zip(contents, reader.types, strict=True)}
+        self.types += [f"({path}, {texts[address]})" for path, address in zip(paths, addresses, strict=True)]
         self.has_secret |= reader.has_secret
-        return list(map(contents.__getitem__, ids))
+        return list(map(contents.__getitem__, addresses))
 
 
 def _sorted_members(sets: list[Any]) -> list[Any]:
     """Return the members of each set of scalars as a list, sorted by their JSON as `ContentReader` sorts them."""
     members, sizes = flatten(sets), list(map(len, sets))
-    texts = json.dumps(members, separators=("\n", ":"))[1:-1].split("\n")  # JSON escapes line breaks
-    pairs = columns.unflatten(zip(texts, members, strict=False), sizes)
-    return columns.unflatten(map(itemgetter(1), flatten(map(partial(sorted, key=itemgetter(0)), pairs))), sizes)
+    # One call writes all members, one per line between two brackets. JSON escapes the line breaks inside strings.
+    texts = json.dumps(members, separators=("\n", ":"))[1:-1].split("\n")
+    text_of, member_of = itemgetter(0), itemgetter(1)
+    pairs_of_each_set = columns.unflatten(zip(texts, members, strict=False), sizes)
+    sorted_pairs = flatten(map(partial(sorted, key=text_of), pairs_of_each_set))
+    return columns.unflatten(map(member_of, sorted_pairs), sizes)
 
 
 def _lines(paths: list[str], text: str) -> list[str]:

@@ -5,7 +5,8 @@ would fail on locks and duplicate clients. `inspection/kinds.py` says what is da
 dataclasses and the like), buffers and arrays are copied, while immutable *atoms* and `LIVE_KINDS` objects are shared.
 
 For speed, containers with at least `MIN_BULK_ITEMS` items are copied by *columns*: all values of one class together,
-with compiled functions like `map`. Both ways must have the same result.
+with compiled functions like `map`. Both ways must have the same result. `exhaust(map(f, ...))` is a loop that calls `f`
+in compiled code; `inspection/columns.py` has that and the other tools for columns.
 """
 
 from __future__ import annotations
@@ -69,8 +70,10 @@ class Copier:
             clone = self._remember(value, [])
             if SCALARS.issuperset(map(type, value)):
                 clone += value
+            elif len(value) < MIN_BULK_ITEMS:
+                clone += map(self.copy, value)
             else:
-                clone += map(self.copy, value) if len(value) < MIN_BULK_ITEMS else self._copy_column(value)
+                clone += self._copy_column(value)
             return clone
         if cls is dict and len(value) >= MIN_BULK_ITEMS:
             clone = self._remember(value, value.copy())
@@ -89,7 +92,9 @@ class Copier:
             return self._remember(value, array_content.copy_of(value, self.copy))
         if isinstance(value, tuple | memoryview | MappingProxyType | MappingView):
             return self._remember(value, self._rebuild(value))
-        return self._refill(value, self._remember(value, _shallow_copy(value)))
+        # What remains is mutable: other containers, buffers, and records that are not models.
+        clone = self._remember(value, _shallow_copy(value))
+        return self._refill(value, clone)
 
     def _remember(self, original: Any, clone: Any) -> Any:
         """Remember the copy of an object, and return that copy."""
@@ -106,15 +111,16 @@ class Copier:
         kind = kind_of_class(cls)
         if kind == "atom" or kind in LIVE_KINDS:
             return values
-        if len(values) < MIN_BULK_ITEMS or not (cls in (list, dict, set) or _are_plain_records(cls, values)):
+        can_copy_together = len(values) >= MIN_BULK_ITEMS and (
+            cls in (list, dict, set) or _are_plain_records(cls, values)
+        )
+        if not can_copy_together:
             return self._copy_tuples(values) if cls is tuple else list(map(self.copy, values))
         ids, copy_by_address = list(map(object_id, values)), self._copy_by_address
         # Some values occur twice or were copied before. Copy each of the others once, and then look all of them up.
         if len(set(ids)) < len(ids) or not copy_by_address.keys().isdisjoint(ids):
             uncopied = {
-                object_id: value
-                for object_id, value in zip(ids, values, strict=True)
-                if object_id not in copy_by_address
+                address: value for address, value in zip(ids, values, strict=True) if address not in copy_by_address
             }
             self._copy_same_class(cls, list(uncopied.values()))
             return list(map(copy_by_address.__getitem__, ids))
@@ -122,20 +128,26 @@ class Copier:
         clones = list(map(cls.copy, values)) if kind != "record" else _shallow_records(cls, values)  # type: ignore[attr-defined]
         copy_by_address.update(zip(ids, clones, strict=True))
         self._originals += values
-        # A class without a `__dictoffset__` has slots instead of a `__dict__`.
-        if kind == "record" and not cls.__dictoffset__:
-            for slot in fields(cls):
-                slot_values = self._copy_column(list(map(attrgetter(slot.name), values)))
-                exhaust(map(object.__setattr__, clones, repeat(slot.name), slot_values))
-        elif kind in ("mapping", "record"):
-            dicts = clones if cls is dict else list(map(DICT_OF, clones))
-            self._copy_values(columns.DictTable(dicts, of_records=cls is not dict))
-            if issubclass(cls, BaseModel) and (extras := list(filter(None, map(EXTRA_OF, clones)))):
-                self._copy_values(columns.DictTable(extras))
+        if kind == "record":
+            self._fill_records(cls, values, clones)
+        elif cls is dict:
+            self._copy_values(columns.DictTable(clones))
         elif cls is list and not columns.hold_only_scalars(clones):
             lists = columns.unflatten(self._copy_column(columns.flatten(clones)), map(len, clones))
-            exhaust(map(setitem, clones, repeat(slice(None)), lists))
+            exhaust(map(setitem, clones, repeat(slice(None)), lists))  # clone[:] = items, for each clone
         return clones
+
+    def _fill_records(self, cls: type, records: list[Any], clones: list[Any]) -> None:
+        """Give the `clones` from `_shallow_records` copies of the fields of their `records`."""
+        # A class without a `__dictoffset__` has slots instead of a `__dict__`.
+        if not cls.__dictoffset__:
+            for slot in fields(cls):
+                slot_values = self._copy_column(list(map(attrgetter(slot.name), records)))
+                exhaust(map(object.__setattr__, clones, repeat(slot.name), slot_values))
+            return
+        self._copy_values(columns.DictTable(list(map(DICT_OF, clones)), of_records=True))
+        if issubclass(cls, BaseModel) and (extras := list(filter(None, map(EXTRA_OF, clones)))):
+            self._copy_values(columns.DictTable(extras))
 
     def _copy_tuples(self, values: list[Any]) -> list[Any]:
         """Copy a column of tuples. If all of them hold only scalars, they need no copies."""
@@ -171,7 +183,9 @@ class Copier:
         mapping = OrderedDict if type(value).__name__.startswith("odict") else dict
         if isinstance(value, ValuesView):
             return mapping(enumerate(map(self.copy, value))).values()
-        return self.copy(mapping(value)).items() if isinstance(value, ItemsView) else mapping.fromkeys(value).keys()
+        if isinstance(value, ItemsView):
+            return self.copy(mapping(value)).items()
+        return mapping.fromkeys(value).keys()
 
     def _refill(self, value: Any, clone: Any) -> Any:
         """Replace the items and attributes of a shallow copy with copies, and return the shallow copy.
@@ -225,12 +239,14 @@ def _needs_generic_copy(cls: Any) -> bool:
 def _shallow_records(cls: type, records: list[Any]) -> list[Any]:
     """Return shallow copies of plain records. Those of a class with slots are left empty, for the caller to fill."""
     clones: list[Any] = list(map(object.__new__, repeat(cls, len(records))))
+    if not cls.__dictoffset__:
+        return clones
     state: dict[str, Iterable[Any]] = {"__dict__": map(dict.copy, map(DICT_OF, records))}
     if issubclass(cls, BaseModel):
         state["__pydantic_fields_set__"] = map(set.copy, map(FIELDS_SET_OF, records))
         for name in ("__pydantic_extra__", "__pydantic_private__"):
             state[name] = [None if mapping is None else {**mapping} for mapping in map(attrgetter(name), records)]
-    for name, values in state.items() if cls.__dictoffset__ else ():
+    for name, values in state.items():
         exhaust(map(object.__setattr__, clones, repeat(name), values))
     return clones
 
@@ -249,8 +265,10 @@ def _shallow_copy(value: Any) -> Any:
         # A subclass that is read-only, or whose constructor needs arguments, cannot be filled the usual way.
         base: Any = next((base for base in (dict, list, set, deque) if isinstance(value, base)), object)
         clone: Any = base.__new__(type(value))
-        if base is not object:
-            base.__init__(clone, value, *([value.maxlen] if base is deque else []))
+        if base is deque:
+            base.__init__(clone, value, value.maxlen)
+        elif base is not object:
+            base.__init__(clone, value)
         for name, attribute in attributes_of(value).items():
             object.__setattr__(clone, name, attribute)
         return clone

@@ -106,69 +106,91 @@ class _NodeContext(NamedTuple):
 
     def inside(self, node: Node) -> _NodeContext:
         """Return the context for the inner schemas of `node`, given that this is the context of `node` itself."""
-        kind = str(node.get("type"))
+        node_type = str(node.get("type"))
         cls = node.get("cls")
         config = getattr(cls, "model_config", None) or getattr(cls, "__pydantic_config__", {})
-        may_convert = kind.startswith("function-") and kind != "function-after"
-        allows_any_class = kind != "typed-dict" and bool(config.get("arbitrary_types_allowed"))
+        may_convert = node_type.startswith("function-") and node_type != "function-after"
+        allows_any_class = node_type != "typed-dict" and bool(config.get("arbitrary_types_allowed"))
         has_fixed_parts = (
-            kind in (*_UNCONDITIONAL_NODES, "definitions", "lax-or-strict", "tuple")
+            node_type in (*_UNCONDITIONAL_NODES, "definitions", "lax-or-strict", "tuple")
             and "variadic_item_index" not in node
         )
         writes_all_parts = has_fixed_parts and node.get("required", True) and _serializer_of(node) is None
         return _NodeContext(
-            self.is_in_every_value and writes_all_parts, self.is_lenient or may_convert or allows_any_class
+            is_in_every_value=self.is_in_every_value and writes_all_parts,
+            is_lenient=self.is_lenient or may_convert or allows_any_class,
         )
 
 
 class CompiledType:
     """The validators and serializers of one type, and facts about the type that let `Codec` skip work.
 
-    The constructor walks the schema twice: `_check` looks for parts that cannot be stored, and `_adapt` builds the
-    adapted copy. The flags below are set as side effects of those walks.
+    The constructor walks the schema twice, and each walk records the facts that it meets:
+
+    1. `_check` visits the parts that read stored JSON, and looks for those that cannot be stored.
+    2. `_adapt` visits every node and builds the adapted copy. It runs again for each validator that is compiled later,
+       and then finds the same facts.
+
+    A fact starts at the value for the simplest type, and a node can only move it the other way. A new fact about single
+    nodes belongs in `_record_facts`.
 
     Attributes:
         schema: pydantic's own core schema, not adapted.
         json_schema: a cached function that returns the JSON Schema, which is shared and must not be changed.
         usual_validator: the validator for Python data and for most JSON. It accepts both aliases and field names.
-        serializer: writes JSON. Pass it ``fallback=to_data``.
-        excluded_fields: the fields that may be left out of JSON, as (class, name). The class of a TypedDict is `dict`.
-        needs_exact: the reasons why `usual_validator` may misread what was written: ``names`` if a key of one field is
-            also a key of another, and ``init`` if a constructor computes or skips fields. Empty if there are none.
+        serializer: writes JSON. Pass it ``fallback=to_json_data``.
+
+    Facts from `_check`:
         unstorable_reason: why no value can be stored, although the type can validate values; None if nothing prevents
             it.
         v1_class: a `pydantic.v1` class that every value would contain, so that no value is valid; usually None.
-        is_simple: whether `==` is enough to show that a value came back the same.
+        has_optional_keys: whether the type contains a TypedDict with optional keys.
+
+    Facts from `_record_facts`, during `_adapt`:
+        is_simple: whether `==` is enough to show that a value came back the same. `_adapt_record` also clears it, for
+            a record with extra fields.
         is_simple_if_plain: the same, for a value that had only JSON's own classes before validation.
-        has_classes: whether the type contains a model or a dataclass.
-        has_iterables: whether it contains an `Iterable`, which only `lazy_validator` validates as pydantic does.
-        has_optional_keys: whether it contains a TypedDict with optional keys.
-        has_own_json: whether a record's JSON is not simply that of its fields' values, as with a `Json[...]` field.
-        has_serializers: whether a serializer function writes some part.
-        has_user_serializers: whether any such function comes from neither pydantic nor this library.
         has_sets: whether the type contains a set.
         may_list_sets: whether it contains a sequence, which validation may fill from a set.
+        has_serializers: whether a serializer function writes some part.
+        has_user_serializers: whether any such function comes from neither pydantic nor this library. `_check_class`
+            adds those in the fields of attrs classes.
+
+    Facts that `_adapt` records where it handles their cause:
+        has_classes: whether the type contains a model or a dataclass.
+        has_iterables: whether it contains an `Iterable`, which only `lazy_validator` validates as pydantic does.
+        has_own_json: whether a record's JSON is not simply that of its fields' values, as with a `Json[...]` field.
+        excluded_fields: the fields that may be left out of JSON, as (class, name). The class of a TypedDict is `dict`.
+        needs_exact: the reasons why `usual_validator` may misread what was written: ``names`` if a key of one field is
+            also a key of another, and ``init`` if a constructor computes or skips fields. Empty if there are none.
 
     Raises:
         UnsupportedTypeError: values of the type cannot be stored.
     """
 
     def __init__(self, annotation: Any) -> None:
-        self.excluded_fields: set[tuple[type, str]] = set()
-        self.needs_exact: set[str] = set()
-        self.has_iterables = self.has_own_json = self.has_serializers = self.has_user_serializers = False
-        self.has_sets = self.may_list_sets = self.has_optional_keys = False
-        self.is_simple = self.is_simple_if_plain = True
         self.unstorable_reason: str | None = None
         self.v1_class: type | None = None
+        self.has_optional_keys = False
+
+        self.is_simple = self.is_simple_if_plain = True
+        self.has_sets = self.may_list_sets = False
+        self.has_serializers = self.has_user_serializers = False
+
+        self.has_iterables = self.has_own_json = False
+        self.excluded_fields: set[tuple[type, str]] = set()
+        self.needs_exact: set[Literal["names", "init"]] = set()
         self._classes: set[type] = set()
+        """The models and dataclasses in the type."""
+
         self.schema, adapter = schema_of(annotation)
         self.json_schema = cache(partial(json_schema, self.schema))
         config = getattr(adapter, "_config", None) or {}
         self._config = cast(CoreConfig, {key: config[key] for key in config.keys() & CoreConfig.__annotations__.keys()})
         self._check(self.schema, _NodeContext(), seen=set())
-        adapted = self._adapt(self.schema, "usual", None)
-        self.has_classes, self._tagged_validator = bool(self._classes), cache(self._compile_tagged)
+        adapted = self._adapt(self.schema, "usual")
+        self.has_classes = bool(self._classes)
+        self._tagged_validator = cache(self._compile_tagged)
         # If nothing needed adapting, reuse what pydantic has already compiled.
         if adapted is self.schema and adapter is not None:
             self.usual_validator: Any = adapter.validator
@@ -184,12 +206,12 @@ class CompiledType:
         It reads each field by the key that it was written with, and keeps the stored values of fields that `__init__`
         or `__post_init__` would compute again.
         """
-        return cast(SchemaValidator, self._compile(SchemaValidator, self._adapt(self.schema, "exact", None)))
+        return cast(SchemaValidator, self._compile(SchemaValidator, self._adapt(self.schema, "exact")))
 
     @cached_property
     def exact_serializer(self) -> SchemaSerializer:
         """The serializer for `exact_validator`. It also writes the dataclass fields that pydantic ignores."""
-        return cast(SchemaSerializer, self._compile(SchemaSerializer, self._adapt(self.schema, "exact", None)))
+        return cast(SchemaSerializer, self._compile(SchemaSerializer, self._adapt(self.schema, "exact")))
 
     @cached_property
     def lazy_validator(self) -> SchemaValidator:
@@ -198,7 +220,7 @@ class CompiledType:
         It reads an iterator only where the type asks for a collection, and within the budget that the caller has put in
         the context variable `current_allowance`.
         """
-        return cast(SchemaValidator, self._compile(SchemaValidator, self._adapt(self.schema, "lazy", None)))
+        return cast(SchemaValidator, self._compile(SchemaValidator, self._adapt(self.schema, "lazy")))
 
     @cached_property
     def declared_classes(self) -> DeclaredClasses:
@@ -221,8 +243,9 @@ class CompiledType:
     def read_with_provenance(self, data: str | bytes, provenance: Provenance, *, is_exact: bool) -> tuple[Any, bool]:
         """Read JSON so that each union gets the class that was written, according to the provenance.
 
-        pydantic's own choice is tried first. If its classes differ from the provenance, each JSON object is tagged with
-        the name of its class, and read by a validator that obeys the tags.
+        The provenance has a *layout*, which says which class was where when the value was stored (`provenance.py`).
+        pydantic's own choice is tried first. If its layout differs, each JSON object is tagged with the name of its
+        class, and read by a validator that obeys the tags.
 
         Return the value, and whether the tags were needed to get it. `is_exact` selects `exact_validator` instead of
         `usual_validator`.
@@ -230,12 +253,14 @@ class CompiledType:
         untagged_layout = None
         with suppress(ValidationError):
             value = (self.exact_validator if is_exact else self.usual_validator).validate_json(data)
-            if (untagged_layout := layout_of(value)) == provenance.layout:
+            untagged_layout = layout_of(value)
+            if untagged_layout == provenance.layout:
                 return value, False
         tree = from_json(data)
         self.declared_classes.tag(tree, provenance)
+        tagged_json = to_json(tree)
         # If no object could be tagged, for example because the classes were renamed, pydantic's choice stands.
-        if CLASS_TAG.encode() not in (tagged_json := to_json(tree)) and untagged_layout is not None:
+        if CLASS_TAG.encode() not in tagged_json and untagged_layout is not None:
             return value, False
         tagged_value = self._tagged_validator("exact" if is_exact else "usual").validate_json(tagged_json)
         return (value, False) if layout_of(tagged_value) == untagged_layout else (tagged_value, True)
@@ -247,13 +272,14 @@ class CompiledType:
         """
         if repr(ORDER_LABEL) not in repr(provenance.layout):
             return False  # No place in the value mixes classes, so the order does not matter.
-        self.declared_classes.tag(tree := from_json(data), provenance)
+        tree = from_json(data)
+        self.declared_classes.tag(tree, provenance)
         with suppress(ValueError, TypeError):
             return bool(self._tagged_validator("usual").validate_json(to_json(tree)) != value)
         return True
 
     def _compile_tagged(self, purpose: Purpose) -> Any:
-        return self._compile(SchemaValidator, with_tags(self._adapt(self.schema, purpose, None)))
+        return self._compile(SchemaValidator, with_tags(self._adapt(self.schema, purpose)))
 
     def _compile(self, compiler: Any, schema: Node) -> Any:
         """Compile an adapted schema with `compiler`, which is `SchemaValidator` or `SchemaSerializer`."""
@@ -276,19 +302,19 @@ class CompiledType:
 
         `seen` holds the references that were already followed, so that recursive types end.
         """
-        kind = node.get("type")
+        node_type = node.get("type")
         serializer = _serializer_of(node)
         self.has_optional_keys |= node.get("required") is False
-        if kind == "definition-ref" and (node["schema_ref"], context) not in seen:
+        if node_type == "definition-ref" and (node["schema_ref"], context) not in seen:
             seen.add((node["schema_ref"], context))
             self._check(self._definition(node["schema_ref"]), context, seen)
         elif getattr(serializer, "__name__", "").startswith("_serialize_secret"):
             if context.is_in_every_value:
                 self.unstorable_reason = "it has a secret, and secrets are not stored"
-        elif kind in ("callable", "is-subclass"):
+        elif node_type in ("callable", "is-subclass"):
             if context.is_in_every_value and serializer is None:
                 self.unstorable_reason = "a function or class has no JSON form"
-        elif kind == "is-instance":
+        elif node_type == "is-instance":
             self._check_class(node, context)
         elif context.is_in_every_value and (v1_class := v1_class_of(node)):
             self.v1_class = v1_class
@@ -321,7 +347,7 @@ class CompiledType:
 
     # ------------------------------------------------------------------------- adapting
 
-    def _adapt(self, part: Any, purpose: Purpose, owner: Node | None) -> Any:
+    def _adapt(self, part: Any, purpose: Purpose, owner: Node | None = None) -> Any:
         """Return an adapted copy of a node or a collection of nodes, or the same object if nothing needs to change.
 
         Inner nodes are adapted first. `owner` is the nearest enclosing record, whose configuration applies to its
@@ -329,16 +355,15 @@ class CompiledType:
         """
         if isinstance(part, list | tuple):
             adapted_items = [self._adapt(item, purpose, owner) for item in part]
-            return (
-                part
-                if all(new is old for new, old in zip(adapted_items, part, strict=True))
-                else type(part)(adapted_items)
-            )
+            is_unchanged = all(new is old for new, old in zip(adapted_items, part, strict=True))
+            return part if is_unchanged else type(part)(adapted_items)
         if not isinstance(part, dict):
             return part
         if part.get("type") in _RECORDS:
             owner = part
-            self._classes |= {part["cls"]} if part["type"] != "typed-dict" else set()
+            if part["type"] != "typed-dict":
+                self._classes.add(part["cls"])
+        # A dict that is not a node is a collection of nodes, such as the fields of a model by name.
         keys = [key for key in INNER_SCHEMA_KEYS if key in part] if is_node(part) else part
         changed_by_key = {key: new for key in keys if (new := self._adapt(part[key], purpose, owner)) is not part[key]}
         node = {**part, **changed_by_key} if changed_by_key else part
@@ -346,39 +371,44 @@ class CompiledType:
             return node
         return self._adapt_node(_rejecting_v1(node), purpose, owner or {})
 
-    def _adapt_node(self, node: Node, purpose: Purpose, owner: Node) -> Node:
-        """Adapt one node whose inner nodes are already adapted, and update the flags that describe the type."""
-        kind = node.get("type")
-        has_untyped_items = kind in ("list", "dict") and not node.keys() & {"items_schema", "values_schema"}
-        self.is_simple &= kind in _SIMPLE_NODES and not has_untyped_items and "extras_schema" not in node
-        self.is_simple_if_plain &= kind in _SIMPLE_IF_PLAIN_NODES and "extras_schema" not in node
-        self.has_sets |= kind in ("set", "frozenset")
-        self.may_list_sets |= kind in ("list", "tuple", "deque", "generator")
+    def _record_facts(self, node: Node) -> None:
+        """Update the facts about the type that follow from one node alone."""
+        node_type = node.get("type")
+        has_untyped_items = node_type in ("list", "dict") and not node.keys() & {"items_schema", "values_schema"}
+        self.is_simple &= node_type in _SIMPLE_NODES and not has_untyped_items and "extras_schema" not in node
+        self.is_simple_if_plain &= node_type in _SIMPLE_IF_PLAIN_NODES and "extras_schema" not in node
+        self.has_sets |= node_type in ("set", "frozenset")
+        self.may_list_sets |= node_type in ("list", "tuple", "deque", "generator")
         self.has_serializers |= "function" in node.get("serialization", ())
         self.has_user_serializers |= _is_from_user(_serializer_of(node))
-        if kind == "is-instance" and (convert := _converter(node["cls"])) is not None:
+
+    def _adapt_node(self, node: Node, purpose: Purpose, owner: Node) -> Node:
+        """Adapt one node whose inner nodes are already adapted."""
+        self._record_facts(node)
+        node_type = node.get("type")
+        # A class that pydantic can only test with `isinstance`, such as an array, is built from its JSON by our code.
+        if node_type == "is-instance" and (convert := _converter(node["cls"])) is not None:
             inherited: Node = {key: node[key] for key in ("ref", "serialization") if key in node}
             return {**core_schema.no_info_plain_validator_function(convert), **inherited}
         # pydantic reads a Json[...] field from a string but writes the parsed value, so write a string instead.
-        if kind == "json" and "serialization" not in node:
+        if node_type == "json" and "serialization" not in node:
             self.has_own_json = True
             serializer = core_schema.wrap_serializer_function_ser_schema(
                 serialize_json_field, schema=node.get("schema")
             )
             return {**node, "serialization": serializer}
         # An Iterable is stored as a list.
-        if kind == "generator":
-            list_node, self.has_iterables = {**node, "type": "list"}, True
-            return (
-                wrap_node(list_node, partial(core_schema.no_info_wrap_validator_function, validate_iterable))
-                if purpose == "lazy"
-                else list_node
-            )
-        if kind in _COLLECTIONS and purpose == "lazy" and not node.get("strict"):
+        if node_type == "generator":
+            self.has_iterables = True
+            list_node = {**node, "type": "list"}
+            if purpose == "lazy":
+                return wrap_node(list_node, partial(core_schema.no_info_wrap_validator_function, validate_iterable))
+            return list_node
+        if node_type in _COLLECTIONS and purpose == "lazy" and not node.get("strict"):
             return wrap_node(node, partial(core_schema.no_info_before_validator_function, drain_if_lazy))
-        if kind in ("model-fields", "dataclass-args", "typed-dict"):
+        if node_type in ("model-fields", "dataclass-args", "typed-dict"):
             node = self._adapt_fields(node, purpose, owner)
-        if kind in _RECORDS:
+        if node_type in _RECORDS:
             return self._adapt_record(node, purpose)
         return node
 
@@ -422,17 +452,20 @@ class CompiledType:
         name. Such a clash is recorded in `needs_exact`.
         """
         paths_by_name = {name: field_paths(name, field, config) for name, field in fields.items()}
-        preferred = "exact" if purpose == "exact" else "usual"
+        preferred_by_name = {
+            name: paths.written if purpose == "exact" else paths.read for name, paths in paths_by_name.items()
+        }
         aliases = {}
         for name, paths in paths_by_name.items():
-            if len(paths["all"]) == 1:
+            if len(paths.possible) == 1:
                 continue
-            taken_keys = {path[0] for other in fields.keys() - {name} for path in paths_by_name[other][preferred]}
-            fallbacks = [path for path in paths["all"] if path not in paths[preferred]]
+            preferred = preferred_by_name[name]
+            taken_keys = {path[0] for other in fields.keys() - {name} for path in preferred_by_name[other]}
+            fallbacks = [path for path in paths.possible if path not in preferred]
             usable_fallbacks = [path for path in fallbacks if path[0] not in taken_keys]
             if usable_fallbacks != fallbacks:
                 self.needs_exact.add("names")
-            aliases[name] = paths[preferred] + usable_fallbacks
+            aliases[name] = preferred + usable_fallbacks
         return aliases
 
     def _adapt_record(self, node: Node, purpose: Purpose) -> Node:
@@ -493,12 +526,10 @@ def _is_from_user(serializer: Any) -> bool:
 def _ignored_fields(node: Node) -> list[str]:
     """Return the dataclass fields that pydantic neither writes nor reads: those with ``init=False`` and no default."""
     args = node["schema"]
-    schema_fields = {field["name"] for field in args["fields"]} if args["type"] == "dataclass-args" else None
-    return (
-        []
-        if schema_fields is None
-        else [field.name for field in dataclasses.fields(node["cls"]) if field.name not in schema_fields]
-    )
+    if args["type"] != "dataclass-args":
+        return []
+    schema_fields = {field["name"] for field in args["fields"]}
+    return [field.name for field in dataclasses.fields(node["cls"]) if field.name not in schema_fields]
 
 
 def _keep_stored_fields(node: Node) -> Node:
@@ -514,6 +545,7 @@ def _keep_stored_fields(node: Node) -> Node:
         node = {**node, "fields": [*dict.fromkeys((*node["fields"], *(field["name"] for field in added)))]}
 
     def remember(arguments: Any) -> Any:
+        # pydantic passes a pair: the dict of the fields, and the init-only arguments for `__post_init__`.
         saved.fields = {name: part for name, part in arguments[0].items() if part is not dataclasses.MISSING}
         return dict(saved.fields), *arguments[1:]
 
@@ -585,10 +617,8 @@ def _to_record(cls: Any, value: Any) -> Any:
         raise ValueError(f"must be a {cls.__name__}")
     if cls is SimpleNamespace:
         return SimpleNamespace(**value)
-    fields, instance = (
-        _compiled_attrs(cls).usual_validator.validate_json(to_json(value, fallback=to_json_data)),
-        object.__new__(cls),
-    )
+    fields = _compiled_attrs(cls).usual_validator.validate_json(to_json(value, fallback=to_json_data))
+    instance = object.__new__(cls)
     attrs = sys.modules["attr"]
     for field in cls.__attrs_attrs__:
         part = fields.get(field.name, field.default)
@@ -628,10 +658,12 @@ def _compiled_attrs(cls: Any) -> CompiledType:
         hints = get_type_hints(cls, localns={**type_checking_names_in(cls), cls.__name__: cls}, include_extras=True)
     except NameError as error:
         raise UnsupportedTypeError(f"the name {error.name!r} in {cls.__name__} is not defined") from None
-    nothing, type_by_name = sys.modules["attr"].NOTHING, {}
+    no_default = sys.modules["attr"].NOTHING
+    type_by_name = {}
     for field in cls.__attrs_attrs__:
         field_type = with_binary_support(hints.get(field.name, field.type or Any))
-        type_by_name[field.name] = field_type if field.init and field.default is nothing else NotRequired[field_type]
+        is_required = field.init and field.default is no_default
+        type_by_name[field.name] = field_type if is_required else NotRequired[field_type]
     return CompiledType(cast(Any, TypedDict)(cls.__name__, type_by_name))
 
 

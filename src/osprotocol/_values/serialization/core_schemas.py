@@ -12,7 +12,7 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import Any, Final, TypeAlias, cast
+from typing import Any, Final, NamedTuple, TypeAlias, cast
 
 from pydantic import ConfigDict, TypeAdapter
 from pydantic.errors import PydanticUndefinedAnnotation, PydanticUserError
@@ -72,6 +72,7 @@ def schema_of(annotation: Any) -> tuple[Node, TypeAdapter[Any] | None]:
         raise UnsupportedTypeError(f"the name {error.name!r} in it is not defined; import it in the module") from None
     except (PydanticUserError, SchemaError, TypeError):
         raise UnsupportedTypeError("pydantic has no schema for it") from None
+    # Unwrap the list. If the schema has shared definitions, the list is one level further down.
     if schema["type"] == "definitions":
         return {**schema, "schema": schema["schema"]["items_schema"]}, None
     return schema["items_schema"], None
@@ -113,8 +114,8 @@ def is_plain_json(node: Node) -> bool:
             return is_plain_json(node["schema"])
         case "union":
             return all(is_node(choice) and is_plain_json(choice) for choice in node["choices"])
-        case kind:
-            return kind in ("any", "none", "bool", "int", "float", "str")
+        case node_type:
+            return node_type in ("any", "none", "bool", "int", "float", "str")
 
 
 def nodes_in(part: Any) -> Iterator[Node]:
@@ -128,24 +129,36 @@ def nodes_in(part: Any) -> Iterator[Node]:
 
 def alias_paths(alias: Any) -> list[list[Any]]:
     """Return a validation alias as a list of paths. pydantic spells it as a key, a path, or a list of paths."""
-    return [[alias]] if isinstance(alias, str) else alias if isinstance(alias[0], list) else [alias]
+    if isinstance(alias, str):
+        return [[alias]]
+    return alias if isinstance(alias[0], list) else [alias]
 
 
-def field_paths(name: str, field: Node, config: Node) -> dict[str, list[list[Any]]]:
-    """Return the JSON paths of a field, in three lists.
+class FieldPaths(NamedTuple):
+    """The places in a JSON object where one field may be.
 
-    ``usual`` has the paths that pydantic reads, ``exact`` has the one that it writes, and ``all`` has the field's name
-    and every alias, without duplicates. `config` is that of the record which has the field.
+    Attributes:
+        read: the paths that pydantic reads the field from.
+        written: a list of the one path that pydantic writes the field to.
+        possible: the field's name and every alias, without duplicates.
     """
+
+    read: list[list[Any]]
+    written: list[list[Any]]
+    possible: list[list[Any]]
+
+
+def field_paths(name: str, field: Node, config: Node) -> FieldPaths:
+    """Return the JSON paths of a field. `config` is that of the model, dataclass or TypedDict which has the field."""
     aliases = alias_paths(field.get("validation_alias", name))
-    usual = [[name]] if config.get("validate_by_alias") is False else aliases
+    read_paths = [[name]] if config.get("validate_by_alias") is False else aliases
     serialization_path = [field.get("serialization_alias", name)]
-    all_paths = [*usual, [name], serialization_path, *aliases]
-    return {
-        "usual": usual,
-        "exact": [serialization_path if config.get("serialize_by_alias") else [name]],
-        "all": [path for index, path in enumerate(all_paths) if path not in all_paths[:index]],
-    }
+    all_paths = [*read_paths, [name], serialization_path, *aliases]
+    return FieldPaths(
+        read=read_paths,
+        written=[serialization_path if config.get("serialize_by_alias") else [name]],
+        possible=[path for index, path in enumerate(all_paths) if path not in all_paths[:index]],
+    )
 
 
 def wrap_node(node: Node, wrap: Callable[[Any], Any]) -> Node:

@@ -7,6 +7,10 @@ object, and a schema from `with_tags` accepts a tagged object only as that class
 
 A *record* is a model or a dataclass. A *node* is a dict in pydantic's core schema. The *choices* for a part of a value
 are all the nodes that could read it.
+
+A layout describes several parts at once, such as all items of a list. Each of its keys, called a *label*, stands for
+some of those parts: a class name for the records of that class, `KEYS_LABEL` for a small outermost dict, and
+`ITEMS_LABEL` for other containers. If the parts differ, the entry `ORDER_LABEL` has the index of each part's label.
 """
 
 from __future__ import annotations
@@ -39,6 +43,8 @@ from osprotocol.errors import InvalidValueError
 
 CLASS_TAG: Final = "$osprotocol class"
 """The key that names the class of a JSON object while it is being read. It is never stored."""
+_NO_LABEL: Final = -1
+"""In a layout's `ORDER_LABEL` entry, the index for a part that holds no records."""
 _READING_KEYS: Final = [key for key in INNER_SCHEMA_KEYS if key != "serialization"]
 """The keys under which a node holds the nodes that are used for reading."""
 _RECORD_NODES: Final = ("model", "dataclass")
@@ -107,8 +113,12 @@ class DeclaredClasses:
             inner = [node.get(key) for key in ("schema", "choices", "lax_schema", "json_schema")]
             if "schema_ref" in node:
                 inner = [self._by_ref[node["schema_ref"]]]
-            yield from self._choices(nodes_in(inner), with_roots) if any(inner) and not _tag_of(node) else (node,)
-            yield from (node,) if node.get("root_model") and with_roots else ()
+            if any(inner) and not _tag_of(node):
+                yield from self._choices(nodes_in(inner), with_roots)
+            else:
+                yield node
+            if with_roots and node.get("root_model"):
+                yield node
 
     def _alternatives(self, nodes: Iterable[Node], seen: set[int]) -> Iterator[list[Node]]:
         """Yield the choices of some nodes as one group, followed by the groups that compete for their items.
@@ -117,11 +127,12 @@ class DeclaredClasses:
         """
         choices = [choice for choice in self._choices(nodes, with_roots=True) if id(choice) not in seen]
         yield choices
+        if len(choices) <= 1:
+            return
         # The items of competing containers compete too, as in list[A] | list[B].
-        for key in ("items_schema", "values_schema") if len(choices) > 1 else ():
-            yield from self._alternatives(
-                nodes_in([choice.get(key) for choice in choices]), seen | set(map(id, choices))
-            )
+        for key in ("items_schema", "values_schema"):
+            item_nodes = nodes_in([choice.get(key) for choice in choices])
+            yield from self._alternatives(item_nodes, seen | set(map(id, choices)))
 
     def reject_swapped_classes(self, what: str, count_by_class: Mapping[str, int], value: Any) -> None:
         """Reject a value in which a union seems to have replaced a class by one of its `ambiguous_pairs`.
@@ -137,16 +148,14 @@ class DeclaredClasses:
         Raises:
             InvalidValueError: a class would come back as another.
         """
-        (change_by_class := count_classes(value)).subtract(count_by_class)
+        change_by_class = count_classes(value)
+        change_by_class.subtract(count_by_class)
         for old_class, new_class in self.ambiguous_pairs:
-            has_same_name = short_class_name(old_class) == short_class_name(new_class)
-            old, new = (f"{cls.__module__}:" * has_same_name + short_class_name(cls) for cls in (old_class, new_class))
-            # The keys are "module:name". The module is compared only if both classes have the same name.
-            old_change, new_change = (
-                sum(change_by_class[key] for key in change_by_class if name in (key, key.partition(":")[2]))
-                for name in (old, new)
-            )
-            if old_change < 0 < new_change:
+            old, new = short_class_name(old_class), short_class_name(new_class)
+            # The module is compared only if both classes have the same name.
+            if old == new:
+                old, new = f"{old_class.__module__}:{old}", f"{new_class.__module__}:{new}"
+            if _total_for(old, change_by_class) < 0 < _total_for(new, change_by_class):
                 advice = "use models or dataclasses with different names in the union"
                 raise InvalidValueError(what, (("$", f"{old} would come back as {new}; {advice}"),))
 
@@ -156,21 +165,27 @@ class DeclaredClasses:
         Return the names of the stored classes that the type no longer declares, where a union would have to guess a
         replacement.
         """
-        return sorted(set(self._tag([_JsonPart(data, [self._schema])], provenance.layout, provenance)))
+        undeclared: set[str] = set()
+        self._tag([_JsonPart(data, [self._schema])], provenance.layout, provenance, undeclared)
+        return sorted(undeclared)
 
-    def _tag(self, parts: list[_JsonPart], layout: Mapping[str, Any], provenance: Provenance) -> Iterator[str]:
+    def _tag(
+        self, parts: list[_JsonPart], layout: Mapping[str, Any], provenance: Provenance, undeclared: set[str]
+    ) -> None:
         """Tag the parts that one layout describes, and then, recursively, the parts inside them.
 
-        Yield the names that `tag` returns. Nothing is tagged unless the generator is consumed.
+        The names that `tag` returns are added to `undeclared`.
         """
         labels = list(layout)
+        # Without an order, all parts have the first label.
         order = layout.get(ORDER_LABEL, [0] * len(parts))
         if not layout or len(order) != len(parts):
             return  # The JSON does not match the layout, because a serializer of the user's has written something else.
+        # The parts on the next level, grouped as the layout groups them: by label and field. Items have no field.
         inner_parts_by_key = defaultdict[tuple[str, str], list[_JsonPart]](list)
         for (data, nodes), label_index in zip(parts, order, strict=True):
-            # An index of -1, for a value without records, selects the last label, which is ORDER. Both branches skip
-            # that.
+            if label_index == _NO_LABEL:
+                continue
             label = labels[label_index]
             choices = list(self._choices(nodes))
             if label == ITEMS_LABEL and isinstance(data, dict | list):
@@ -179,11 +194,12 @@ class DeclaredClasses:
                 if readers := _readers_of(label, choices, provenance):
                     data[CLASS_TAG] = _tag_of(readers[0])
                 else:
-                    yield from self._undeclared_classes(label, choices, data, provenance)
+                    undeclared.update(self._undeclared_classes(label, choices, data, provenance))
                 for key in layout[label]:
                     inner_parts_by_key[label, key].append(self._part(readers or choices, data, key))
         for (label, key), inner_parts in inner_parts_by_key.items():
-            yield from self._tag(inner_parts, layout[label] if label == ITEMS_LABEL else layout[label][key], provenance)
+            inner_layout = layout[label] if label == ITEMS_LABEL else layout[label][key]
+            self._tag(inner_parts, inner_layout, provenance, undeclared)
 
     def _undeclared_classes(
         self, label: str, choices: list[Node], data: dict[str, Any], provenance: Provenance
@@ -221,7 +237,8 @@ class DeclaredClasses:
             if _tag_of(choice) or choice["type"] == "typed-dict":
                 for field in (self.fields_by_class.get(choice.get("cls")) or _fields_of(choice)).values():
                     if key in field.keys:
-                        keys, nodes = keys + field.keys, [*nodes, field.schema]
+                        keys += field.keys
+                        nodes.append(field.schema)
             elif isinstance(key, int):
                 # Older versions of pydantic describe a named tuple by its arguments.
                 named_tuple_fields = choice.get("fields") or choice.get("arguments_schema", {}).get("arguments_schema")
@@ -236,13 +253,15 @@ class DeclaredClasses:
         """Return whether the `Literal` fields of exactly one choice match the data, so that no class name is needed."""
         matches = 0
         for fields in (self.fields_by_class[choice["cls"]] for choice in choices if _tag_of(choice)):
+            # For each field that is a `Literal` with a single value, whether the data has that value.
             constants = [
                 any(data.get(key) == node["expected"][0] for key in field.keys)
                 for field in fields.values()
                 for node in self._choices([field.schema])
                 if len(node.get("expected", ())) == 1
             ]
-            matches += bool(constants) and all(constants)
+            if constants and all(constants):
+                matches += 1
         return matches == 1
 
 
@@ -260,14 +279,22 @@ def with_tags(part: Any) -> Any:
     name = _tag_of(node)
 
     def untagged(data: Any) -> bytes:
-        if isinstance(data, dict) and (tag := (data := dict(data)).pop(CLASS_TAG, name)) != name:
-            raise ValueError(f"was written as a {tag}")
+        if isinstance(data, dict):
+            data = dict(data)  # The union's next choice must still see the tag.
+            tag = data.pop(CLASS_TAG, name)
+            if tag != name:
+                raise ValueError(f"was written as a {tag}")
         return to_json(data)
 
     return wrap_node(
         node,
         lambda inner_node: core_schema.no_info_before_validator_function(untagged, core_schema.json_schema(inner_node)),
     )
+
+
+def _total_for(name: str, count_by_class: Mapping[str, int]) -> int:
+    """Add up the counts of the classes that have a name. The keys are ``module:name``; `name` may omit the module."""
+    return sum(count for key, count in count_by_class.items() if name in (key, key.partition(":")[2]))
 
 
 def _readers_of(label: str, choices: list[Node], provenance: Provenance) -> list[Node]:
@@ -332,22 +359,19 @@ def _fields_node(record: Node) -> Node:
 def _fields_of(record: Node) -> dict[str, RecordField]:
     """Return the fields of a record or a TypedDict, by name."""
     declared = _fields_node(record)["fields"]
+    # A dataclass has a list of fields; the others have a dict.
+    field_by_name = declared if isinstance(declared, dict) else {field["name"]: field for field in declared}
+    config = record.get("config", {})
     return {
-        name: RecordField(
-            [path[0] for path in field_paths(name, field, record.get("config", {}))["all"]], field["schema"]
-        )
-        for name, field in (
-            declared.items() if isinstance(declared, dict) else ((entry["name"], entry) for entry in declared)
-        )
+        name: RecordField([path[0] for path in field_paths(name, field, config).possible], field["schema"])
+        for name, field in field_by_name.items()
     }
 
 
 def _has_irregular_keys(record: Node) -> bool:
     """Return whether a record's JSON may omit fields, or have keys that are not fields."""
-    fields_node, omission_flags = (
-        _fields_node(record),
-        ("serialization_exclude", "serialization_exclude_if", "init_only"),
-    )
+    fields_node = _fields_node(record)
+    omission_flags = ("serialization_exclude", "serialization_exclude_if", "init_only")
     omits = any(field.get(flag) for field in nodes_in(fields_node["fields"]) for flag in omission_flags)
     has_extras = record.get("config", {}).get("extra_fields_behavior") == "allow"
     return omits or has_extras or "serialization" in record or bool(fields_node.get("computed_fields"))

@@ -24,7 +24,7 @@ from osprotocol._values.serialization.compiled_type import CompiledType, compile
 
 
 @lru_cache(maxsize=512)
-def may_encrypt(cls: type) -> bool:
+def has_user_serializers(cls: type) -> bool:
     """Return whether a class is a record with user-defined serializers, any of which might encrypt."""
     try:
         return kind_of_class(cls) == "record" and compiled_type(cls).has_user_serializers
@@ -41,16 +41,18 @@ def with_encrypted_fields(record: Any, data: Any) -> Any:
         for _ in range(2)
     )
     # `certain` takes only the parts that differ between the two serializations; `likely` also takes changed strings.
-    certain, likely = (_overlay(data, first, second, with_text=with_text) for with_text in (False, True))
+    certain = _overlay(data, first, second, with_text=False)
+    likely = _overlay(data, first, second, with_text=True)
     if isinstance(record, RootModel):
         return certain if _unreadable_fields(compiled, record, likely) else likely
     if not isinstance(certain, dict) or certain.keys() != data.keys():
         return certain  # The record is encrypted as a whole.
     text_by_name = {name: likely[name] for name in data if likely[name] is not data[name]}
     # Drop the candidates that the class does not read back. Repeat, because one rejected field hides the others.
-    while text_by_name and (
-        unreadable := _unreadable_fields(compiled, record, certain | text_by_name) & text_by_name.keys()
-    ):
+    while text_by_name:
+        unreadable = _unreadable_fields(compiled, record, certain | text_by_name) & text_by_name.keys()
+        if not unreadable:
+            break
         text_by_name = {name: text for name, text in text_by_name.items() if name not in unreadable}
     return certain | text_by_name
 

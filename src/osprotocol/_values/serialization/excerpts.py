@@ -43,7 +43,7 @@ def serialized_form(value: Any, annotation: Any = Any) -> Any:
         return placeholder(value)
 
 
-def may_be_encrypted(value: Any, annotation: Any = Any) -> bool:
+def is_hidden_by_serializers(value: Any, annotation: Any = Any) -> bool:
     """Return whether the user's serializers seem to encrypt some part of a value.
 
     They do if the serialized form lacks one of the value's strings, or differs between two calls. This errs on the side
@@ -52,7 +52,10 @@ def may_be_encrypted(value: Any, annotation: Any = Any) -> bool:
     form = serialized_form(value, annotation)
     if form is value:
         return False
-    return not _texts_in(value) <= _texts_in(form) or canonical(form) != canonical(serialized_form(value, annotation))
+    if not _texts_in(value) <= _texts_in(form):
+        return True
+    second_form = serialized_form(value, annotation)
+    return canonical(form) != canonical(second_form)
 
 
 def _texts_in(value: Any) -> set[str]:

@@ -33,6 +33,8 @@ These keys occur only on the whole value, and other modules apply them:
 A note can only select from the tables in this module, so loading never imports code that stored data names. A note that
 does not fit the loaded value is ignored, because the type may have changed since, or a receiver may declare another
 type than the sender had.
+
+A *record* is an object with named fields, such as a model; `inspection/kinds.py` defines it and the other kinds.
 """
 
 from __future__ import annotations
@@ -76,24 +78,26 @@ class _Conversion(NamedTuple):
 
 
 _CONVERSION_BY_NAME: Final[dict[str, _Conversion]] = {
-    "tuple": _Conversion(tuple, list, tuple),
-    "deque": _Conversion(deque, list, deque),
-    "iterator": _Conversion(Drained, list, Restored),
-    "OrderedDict": _Conversion(OrderedDict, dict, OrderedDict),
-    "Counter": _Conversion(Counter, dict, Counter),
-    "defaultdict": _Conversion(defaultdict, dict, lambda items: defaultdict(None, items)),
-    "namespace": _Conversion(SimpleNamespace, dict, lambda fields: SimpleNamespace(**fields)),
-    "set": _Conversion(set, frozenset, set),
-    "frozenset": _Conversion(frozenset, set, frozenset),
-    "int": _Conversion(int, str, int),
-    "bytes": _Conversion(bytes, str, str.encode),
-    **{cls.__name__: _Conversion(cls, str, parse) for cls, parse in PARSER_BY_CLASS.items()},
+    "tuple": _Conversion(original=tuple, loaded=list, convert=tuple),
+    "deque": _Conversion(original=deque, loaded=list, convert=deque),
+    "iterator": _Conversion(original=Drained, loaded=list, convert=Restored),
+    "OrderedDict": _Conversion(original=OrderedDict, loaded=dict, convert=OrderedDict),
+    "Counter": _Conversion(original=Counter, loaded=dict, convert=Counter),
+    "defaultdict": _Conversion(original=defaultdict, loaded=dict, convert=lambda items: defaultdict(None, items)),
+    "namespace": _Conversion(original=SimpleNamespace, loaded=dict, convert=lambda fields: SimpleNamespace(**fields)),
+    "set": _Conversion(original=set, loaded=frozenset, convert=set),
+    "frozenset": _Conversion(original=frozenset, loaded=set, convert=frozenset),
+    "int": _Conversion(original=int, loaded=str, convert=int),
+    "bytes": _Conversion(original=bytes, loaded=str, convert=str.encode),
+    **{cls.__name__: _Conversion(original=cls, loaded=str, convert=parse) for cls, parse in PARSER_BY_CLASS.items()},
 }
 """The conversion for each value of the note ``as``."""
 _NAME_BY_CLASSES: Final = {
-    (cls, read): name for name, (cls, read, _) in _CONVERSION_BY_NAME.items() if cls is not bytes
+    (conversion.original, conversion.loaded): name
+    for name, conversion in _CONVERSION_BY_NAME.items()
+    if conversion.original is not bytes
 }
-"""The value of ``as`` for each (original class, class read). `RoundTrip` writes the note for bytes by itself."""
+"""The value of ``as`` for each (original class, loaded class). `RoundTrip` writes the note for bytes by itself."""
 _FACTORY_BY_NAME: Final[dict[str, Any]] = {"": None} | {
     cls.__name__: cls
     for cls in (list, dict, set, frozenset, tuple, int, float, bool, str, bytes, Decimal, deque, Counter, OrderedDict)
@@ -112,17 +116,6 @@ def may_depend_on_key_order(notes: Notes) -> bool:
     """Return whether any note relies on position or order, and so may not fit JSON whose keys were reordered."""
     text = to_json(notes).decode()
     return any(fragment in text for fragment in ('"items":[', '"keys":[', f'"{ORDER_LABEL}":[', '"as":"OrderedDict"'))
-
-
-def is_too_new_for_0_3(notes: Notes) -> bool:
-    """Return whether the notes convert a string to `bytes`, which workers of release 0.3 cannot do."""
-    return b'"as":"bytes"' in to_json(notes)
-
-
-def is_too_new_for_0_2(notes: Notes) -> bool:
-    """Return whether the notes use what release 0.2 does not know: ``binary``, ``own`` or `PARSER_BY_CLASS`."""
-    fragments = '"binary":true', '"own":{', *(f'"as":"{cls.__name__}"' for cls in PARSER_BY_CLASS)
-    return any(map(to_json(notes).decode().__contains__, fragments))
 
 
 def detail_notes(value: Any) -> Notes:
@@ -183,8 +176,9 @@ def restore(value: Any, notes: Notes) -> Any:
 def restore_shallow(value: Any, notes: Notes) -> Any:
     """Apply only the notes on a value itself, not those on its parts. The value passed in is not changed."""
     if "as" in notes:
-        _, loaded_class, convert = _CONVERSION_BY_NAME[notes["as"]]
-        value = convert(value) if type(value) is loaded_class else value
+        conversion = _CONVERSION_BY_NAME[notes["as"]]
+        if type(value) is conversion.loaded:
+            value = conversion.convert(value)
     if "factory" in notes and type(value) is defaultdict:
         value = defaultdict(_FACTORY_BY_NAME[notes["factory"]], value)
     if "maxlen" in notes and type(value) is deque and len(value) <= notes["maxlen"]:
@@ -256,3 +250,14 @@ def _restore_each(parts: Any, notes_by_position: list[Any]) -> list[Any]:
         if notes:
             restored[position] = restore(restored[position], notes)
     return restored
+
+
+def is_too_new_for_0_3(notes: Notes) -> bool:
+    """Return whether the notes convert a string to `bytes`, which workers of release 0.3.0 cannot do."""
+    return b'"as":"bytes"' in to_json(notes)
+
+
+def is_too_new_for_0_2(notes: Notes) -> bool:
+    """Return whether the notes use what release 0.2.0 does not know: ``binary``, ``own`` or `PARSER_BY_CLASS`."""
+    fragments = '"binary":true', '"own":{', *(f'"as":"{cls.__name__}"' for cls in PARSER_BY_CLASS)
+    return any(map(to_json(notes).decode().__contains__, fragments))

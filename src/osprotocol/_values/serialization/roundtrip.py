@@ -8,7 +8,9 @@ not say where two values differ. `RoundTrip` walks both values and sorts each di
 - A *change* is a part that comes back with the same class but unequal.
 - A *problem* means that the value cannot be stored, such as an object that comes back as a string.
 
-A *record* is an object with named fields, such as a model. A *live* object is one that is not data, such as a client.
+The walk dispatches on the *kinds* of `inspection/kinds.py`. Sequences, sets, mappings and *records* (objects with named
+fields, such as models) are compared part by part. All others are *leaves*: immutable atoms, buffers, arrays, and *live*
+objects, which are not data, such as clients. `bulk_roundtrip.py` is a fast path that must find the same notes.
 """
 
 from __future__ import annotations
@@ -68,12 +70,22 @@ class RoundTripProblem(NamedTuple):
 class RoundTrip:
     """One comparison of a value with its loaded copy. The findings accumulate, so use a new instance for each value.
 
-    `compare` is for a copy that comes straight from JSON, and returns the notes to store. `compare_restored` is for a
-    copy that already has its notes, so that every remaining difference is a finding.
+    The copy either comes straight from JSON, to find the notes to store, or it is *restored*: it already has its notes,
+    so that every remaining difference is a finding. These are all the differences between the two uses:
+
+                                        straight from JSON        restored
+        a lost class, zone and so on    a note, if there is one   a finding
+        a tuple that became a list      no finding                a loss
+        a part that JSON cannot hold    a problem that says so    an ordinary difference
+        two NaNs                        the same only in numpy    the same
+                                        and pandas
+        a live object's attributes      all are compared          only the scalars
+        long collections                by columns                item by item
 
     Args:
         excluded: the fields that the type keeps out of JSON, as (class, name). The class of a TypedDict is `dict`.
         undeclared: the paths of the parts that have no declared type. In these, a tuple comes back as a list.
+        is_restored: whether the copy already has its notes.
 
     Attributes:
         losses: the parts that are lost.
@@ -82,7 +94,13 @@ class RoundTrip:
         problems: the reasons why the value cannot be stored.
     """
 
-    def __init__(self, excluded: Collection[tuple[type, str]] = (), undeclared: Collection[tuple[str, ...]] = ()):
+    def __init__(
+        self,
+        excluded: Collection[tuple[type, str]] = (),
+        undeclared: Collection[tuple[str, ...]] = (),
+        *,
+        is_restored: bool = False,
+    ):
         self.losses: list[Loss] = []
         self.changes: list[Loss] = []
         self.problems: list[RoundTripProblem] = []
@@ -93,11 +111,11 @@ class RoundTrip:
         """For each step in `_path`: the record's class, `dict` for a mapping with string keys, or otherwise None."""
         self._compared: dict[tuple[int, int], Any] = {}
         """The pairs that `is_same` is comparing or has found equal, by their ids. Holding them prevents id reuse."""
-        # The first flag is False if the copy already has its notes. The second is True while a mapping's keys are
-        # compared.
-        self._collects_notes, self._is_key = True, False
+        self._is_restored = is_restored
+        self._is_key = False
+        """Whether the keys of a mapping are being compared, which JSON turns into strings."""
         # Once comparing by columns has failed, it stays off. Otherwise each nested list would try it again.
-        self._may_use_columns = True
+        self._may_use_columns = not is_restored
 
     def compare(self, value: Any, loaded: Any) -> Notes:
         """Return the notes that make `loaded` the same as `value`, as far as notes can. Neither argument is changed.
@@ -111,14 +129,18 @@ class RoundTrip:
             return self._compare_models(value, loaded)
         kind, notes = kind_of_class(cls), Notes()
         # Records and plain containers that keep their class never need notes of their own.
-        if self._collects_notes and not (cls is type(loaded) and (kind == "record" or cls in (list, tuple, dict))):
+        needs_no_notes = cls is type(loaded) and (kind == "record" or cls in (list, tuple, dict))
+        if not needs_no_notes and not self._is_restored:
             notes = self._shallow_notes(value, loaded)
             # Apply the notes, so that only the remaining differences are reported. A `Drained` list would become an
             # iterator, whose items could not be compared.
             if cls is not Drained and notes:
                 loaded = restore_shallow(loaded, notes)
-        if cls is not type(loaded) and unfrozen(cls) is not type(loaded) and not self._check_other_class(value, loaded):
-            return notes if "as" in notes else {}
+        # Under freezegun, a date has a frozen class and comes back as the real one, which is no difference.
+        if cls is not type(loaded) and unfrozen(cls) is not type(loaded):
+            has_comparable_parts = self._report_other_class(value, loaded)
+            if not has_comparable_parts:
+                return notes if "as" in notes else {}
         if kind == "sequence":
             return notes | self._compare_sequences(value, loaded)
         if kind == "mapping":
@@ -138,19 +160,15 @@ class RoundTrip:
         if (id(first), id(second)) in self._compared:
             # The pair was found equal before, or is being compared further up, because the value contains itself.
             return True
-        inner = RoundTrip()
-        inner._compared, inner._path = self._compared, [*self._path, ""]
+        inner = RoundTrip(is_restored=True)
+        inner._compared = self._compared
+        inner._path = [*self._path, ""]  # Only its length matters, which bounds the recursion.
         self._compared[id(first), id(second)] = first, second
-        inner.compare_restored(first, second)
+        inner.compare(first, second)
         is_same = not (inner.losses or inner.changes or inner.problems)
         if not is_same:
             del self._compared[id(first), id(second)]
         return is_same
-
-    def compare_restored(self, value: Any, loaded: Any) -> None:
-        """Compare a value with a copy to which all notes have already been applied, and record the findings."""
-        self._collects_notes = False
-        self.compare(value, loaded)
 
     def _shallow_notes(self, value: Any, loaded: Any) -> Notes:
         """Return the notes on a value itself, without its parts: details such as a zone, and its class if lost."""
@@ -187,13 +205,13 @@ class RoundTrip:
     def _is_in_undeclared_part(self) -> bool:
         return any(tuple(self._path[: len(path)]) == path for path in self._undeclared)
 
-    def _check_other_class(self, value: Any, loaded: Any) -> bool:
+    def _report_other_class(self, value: Any, loaded: Any) -> bool:
         """Record the finding for a value that comes back as another class. Return whether to compare its parts.
 
         Two sequences, two dicts or two equal values are at most a loss. Anything else is a problem.
         """
         cls, loaded_class = type(value), type(loaded)
-        if cls is Drained or (cls is tuple and loaded_class is list and self._collects_notes):
+        if cls is Drained or (cls is tuple and loaded_class is list and not self._is_restored):
             return True
         is_alike = any(isinstance(value, base) and isinstance(loaded, base) for base in (list | tuple, dict))
         if not is_alike and not is_equal(value, loaded):
@@ -207,8 +225,10 @@ class RoundTrip:
         return is_alike
 
     def _problem_in(self, value: Any) -> RoundTripProblem | None:
-        """Return a part that JSON cannot hold at all, such as NaN; None if there is none, or no notes are collected."""
-        path_and_message = find_problem(value, self._current_path) if self._collects_notes else None
+        """Return a part that JSON cannot hold at all, such as NaN; None if there is none, or the copy is restored."""
+        if self._is_restored:
+            return None
+        path_and_message = find_problem(value, self._current_path)
         return None if path_and_message is None else RoundTripProblem(*path_and_message)
 
     def _compare_leaves(self, value: Any, loaded: Any) -> None:
@@ -228,15 +248,20 @@ class RoundTrip:
         elif kind in LIVE_KINDS and (kind != "object" or cls.__eq__ is object.__eq__):
             if kind == "object" and not self.is_same(*map(self._attributes, (value, loaded))):
                 self._report_change(value)
-        # NaN never equals itself. Two NaNs count as the same if they are numpy or pandas scalars, or no notes are
-        # collected.
-        elif not (_is_nan(value) and _is_nan(loaded) and (not self._collects_notes or scalars.name_of(type(value)))):
+        elif not self._are_same_nan(value, loaded):
             self._report_change(value)
+
+    def _are_same_nan(self, value: Any, loaded: Any) -> bool:
+        """Return whether two values are NaNs that count as the same, although NaN never equals itself."""
+        if not (_is_nan(value) and _is_nan(loaded)):
+            return False
+        # Only the scalars of numpy and pandas have a stored form for NaN.
+        return self._is_restored or bool(scalars.name_of(type(value)))
 
     def _attributes(self, live: Any) -> dict[str, Any]:
         """Return the attributes by which a live object is compared. Only a custom serializer can store one."""
         attributes = getattr(live, "__dict__", {})
-        return {name: part for name, part in attributes.items() if self._collects_notes or type(part) in SCALARS}
+        return {name: part for name, part in attributes.items() if not self._is_restored or type(part) in SCALARS}
 
     def _compare_times(self, value: datetime | time, loaded: Any) -> None:
         """Compare two datetimes or times, and record a changed instant or a lost time zone."""
@@ -269,24 +294,22 @@ class RoundTrip:
         if classes <= SCALARS and classes == set(map(type, loaded_parts)) and list(parts) == list(loaded_parts):
             return {}
         positions = range(len(parts))
-        notes_by_position = (
-            self._compare_by_columns(None, positions, parts, loaded_parts) if len(parts) >= MIN_BULK_ITEMS else None
-        )
+        notes_by_position = None
+        if len(parts) >= MIN_BULK_ITEMS:
+            notes_by_position = self._compare_by_columns(None, positions, parts, loaded_parts)
         if notes_by_position is None:
             notes_by_position = self._compare_parts(None, zip(positions, parts, loaded_parts, strict=True))
+        if not notes_by_position:
+            return {}
         # The list ends at the last item that has notes, and 0 stands for an item without any.
-        return (
-            {note_key: list(map(notes_by_position.get, range(max(notes_by_position) + 1), repeat(0)))}
-            if notes_by_position
-            else {}
-        )
+        return {note_key: list(map(notes_by_position.get, range(max(notes_by_position) + 1), repeat(0)))}
 
     def _compare_by_columns(
         self, owner: type | None, keys: Iterable[Any], parts: Iterable[Any], loaded_parts: Iterable[Any]
     ) -> dict[Any, Notes] | None:
         """Return the result of `_compare_parts` by the fast path for long collections; None if it does not apply."""
         classes_with_exclusions = {cls for cls, _ in self._excluded}
-        if not (self._collects_notes and self._may_use_columns) or owner in classes_with_exclusions:
+        if not self._may_use_columns or owner in classes_with_exclusions:
             return None
         try:
             notes = ColumnComparer(classes_with_exclusions, _notes_on_leaf).compare(
@@ -356,10 +379,9 @@ class RoundTrip:
     def _compare_by_name(self, owner: type, parts: Mapping[str, Any], loaded_parts: Mapping[str, Any]) -> Notes:
         """Compare the fields of a record or the values of a mapping by name, and return their notes as ``fields``."""
         if tuple(parts) == tuple(loaded_parts):
-            is_long = owner is dict and len(parts) >= MIN_BULK_ITEMS
-            notes_by_name = (
-                self._compare_by_columns(owner, parts, parts.values(), loaded_parts.values()) if is_long else None
-            )
+            notes_by_name = None
+            if owner is dict and len(parts) >= MIN_BULK_ITEMS:
+                notes_by_name = self._compare_by_columns(owner, parts, parts.values(), loaded_parts.values())
             if notes_by_name is None:
                 notes_by_name = self._compare_parts(
                     owner, zip(parts, parts.values(), loaded_parts.values(), strict=True)
@@ -435,16 +457,20 @@ class RoundTrip:
     def _current_subject(self) -> str:
         """How messages name the part being compared: by its innermost record field, as in "the field Order.total".
 
-        Outside of records, it is named by a key of a dict, or as "an item" or "the value".
+        Outside of records, it is named by its outermost dict key, or as "an item" or "the value".
         """
         steps = list(zip(self._owners, self._path, strict=False))
         fields = [f"{owner.__name__}.{key}" for owner, key in steps if owner not in (None, dict)]
-        if steps and steps[-1] in self._excluded:
-            last_owner, last_key = steps[-1]
-            if last_owner is dict:
-                fields.append(last_key)
-        fields = fields or [key for owner, key in steps if owner is dict][:1]
-        return f"the field {fields[-1]}" if fields else "an item" if steps else "the value"
+        if not steps:
+            return "the value"
+        last_owner, last_key = steps[-1]
+        # An excluded key of a dict is a field of a TypedDict.
+        if steps[-1] in self._excluded and last_owner is dict:
+            return f"the field {last_key}"
+        if fields:
+            return f"the field {fields[-1]}"
+        dict_keys = [key for owner, key in steps if owner is dict]
+        return f"the field {dict_keys[0]}" if dict_keys else "an item"
 
 
 def _notes_on_leaf(value: Any, loaded: Any) -> Notes | None:
@@ -457,9 +483,9 @@ def _notes_on_leaf(value: Any, loaded: Any) -> Notes | None:
 def is_same(first: Any, second: Any) -> bool:
     """Return whether two values that were read from JSON are equal, even if they hold arrays or numpy's NaN."""
     kinds = set(map(kind_of_class, classes_in(first)))
-    return ("array" not in kinds and is_equal(first, second)) or (
-        kinds.isdisjoint(LIVE_KINDS) and RoundTrip().is_same(first, second)
-    )
+    if "array" not in kinds and is_equal(first, second):
+        return True
+    return kinds.isdisjoint(LIVE_KINDS) and RoundTrip().is_same(first, second)
 
 
 def is_equal(first: Any, second: Any) -> bool:

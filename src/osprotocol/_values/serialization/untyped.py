@@ -5,7 +5,8 @@ stages are those of `Codec.dump`. The JSON must suit any receiver, even one that
 the entries of the type metadata that restore what JSON loses (see `restoration.py`).
 
 To find losses, each *record* (a model, a dataclass or the like) is read back as if the receiver declared the sender's
-class. The receiver may declare another, so a difference is only a warning.
+class. The receiver may declare another, so a difference is only a warning. `inspection/kinds.py` defines
+records and the other *kinds* of values: atoms, sequences, sets, mappings, arrays and so on.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ import re
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import is_dataclass
 from datetime import datetime, time, timedelta
-from typing import Any, Literal, TypeAlias
+from typing import Any, Final, Literal, NamedTuple, TypeAlias
 
 from pydantic import BaseModel, RootModel
 from pydantic_core import from_json, to_json
@@ -31,7 +32,7 @@ from osprotocol._values.serialization import binary
 from osprotocol._values.serialization.compiled_type import CompiledType, compiled_type, to_json_data
 from osprotocol._values.serialization.core_schemas import UnsupportedTypeError
 from osprotocol._values.serialization.declared_secrets import schema_with_secrets, with_secrets_marked
-from osprotocol._values.serialization.encrypted_fields import may_encrypt, with_encrypted_fields
+from osprotocol._values.serialization.encrypted_fields import has_user_serializers, with_encrypted_fields
 from osprotocol._values.serialization.losses import warn_of_losses
 from osprotocol._values.serialization.provenance import (
     Provenance,
@@ -57,10 +58,44 @@ Role: TypeAlias = Literal["message", "answer", "reply", "edit", "editable", "sho
     edit      the edited value that comes with an approval
     editable  a payload that an approver may edit
     shown     a payload that is only shown; `dump_untyped` does not check it, and only marks its secrets
-
-In a message, a record has all its fields under their names. In any other role, it is written as its class specifies,
-with aliases.
 """
+
+
+class _Rules(NamedTuple):
+    """How the values of one `Role` are written and checked.
+
+    Attributes:
+        role: the role, for error messages.
+        limit_name: the constant in `limits` that bounds the size.
+        by_name: a record has all its fields under their names. Otherwise it is written as its class specifies, with
+            aliases.
+        is_checked: the value is read back to find losses, and gets notes.
+        has_own_notes: a record may also get `_OwnNotes`.
+        has_documents: the receiver turns dicts that describe a `File` or a `Link` into those classes.
+        reports_changes: a part that comes back unequal is reported.
+        marks_secrets: the type metadata says where the declared secrets are, so that viewers do not see them.
+    """
+
+    role: Role
+    limit_name: str
+    by_name: bool = False
+    is_checked: bool = True
+    has_own_notes: bool = False
+    has_documents: bool = False
+    reports_changes: bool = True
+    marks_secrets: bool = True
+
+
+_RULES_BY_ROLE: Final[dict[Role, _Rules]] = {
+    "message": _Rules("message", "VALUE_BYTES", by_name=True, has_own_notes=True),
+    "answer": _Rules("answer", "VALUE_BYTES", has_own_notes=True),
+    # Viewers never see a reply.
+    "reply": _Rules("reply", "VALUE_BYTES", is_checked=False, marks_secrets=False),
+    "edit": _Rules("edit", "PAYLOAD_BYTES", has_documents=True),
+    # Changes to an editable payload do no harm: unedited fields are returned as the code passed them.
+    "editable": _Rules("editable", "PAYLOAD_BYTES", has_documents=True, reports_changes=False),
+    "shown": _Rules("shown", "PAYLOAD_BYTES", is_checked=False),
+}
 _OwnNotes: TypeAlias = dict[int, Notes]
 """By the id of a record, the notes that apply only if it is read as its own class, as for a `Decimal` in `Any`."""
 _INDEX = re.compile(r"\[\d+\]")
@@ -78,29 +113,29 @@ def dump_untyped(value: Any, what: str, role: Role) -> str:
         LimitExceededError: the JSON is too large for the role.
     """
     value, metadata = value if isinstance(value, ValueWithMetadata) else (value, "")
-    limit_name = "VALUE_BYTES" if role in ("message", "answer", "reply") else "PAYLOAD_BYTES"
+    rules = _RULES_BY_ROLE[role]
+    limit_name = rules.limit_name
     classes = classes_in(value)
     if any(map(is_lazy, classes)):
         value = _without_iterators(value, what, IteratorBudget(what, limit_name))
         classes = classes_in(value)
     is_plain = classes <= JSON_CLASSES
-    needs_notes = not is_plain and role not in ("shown", "reply")
+    needs_notes = not is_plain and rules.is_checked
     writable = with_plain_times(value, classes, what)
-    data, ordered = _write(writable, classes, what, role, needs_notes=needs_notes)
+    data, ordered = _write(writable, classes, what, rules, needs_notes=needs_notes)
     if needs_notes:
-        notes = _checked_notes(value, writable, classes, what, role)
+        notes = _checked_notes(value, writable, classes, what, rules)
         metadata = metadata_for(notes | _provenance(ordered, classes).as_notes())
     size = len(data) + len(metadata)
     limit = getattr(limits, limit_name)
     if size > limit:
         raise LimitExceededError(what, size, limit_name, limit)
     text = data.decode() + metadata
-    # A reply needs no mark for its secrets, because viewers never see it.
-    needs_mark = role != "reply" and not is_plain and any(map(schema_with_secrets, classes))
+    needs_mark = rules.marks_secrets and not is_plain and any(map(schema_with_secrets, classes))
     return with_secrets_marked(text, value) if needs_mark else text
 
 
-def _write(value: Any, classes: set[type], what: str, role: Role, *, needs_notes: bool) -> tuple[bytes, Any]:
+def _write(value: Any, classes: set[type], what: str, rules: _Rules, *, needs_notes: bool) -> tuple[bytes, Any]:
     """Return the JSON of a value, and a copy of the value whose sets iterate in the order of that JSON.
 
     `needs_notes` says that notes will be stored too, which allows bytes that are not UTF-8.
@@ -110,22 +145,23 @@ def _write(value: Any, classes: set[type], what: str, role: Role, *, needs_notes
     try:
         ordered = with_sorted_sets(value) if classes & SETS else value
         needs_conversion = needs_notes or any(map(_has_ignored_serializers, classes - JSON_CLASSES))
-        data = _to_writable_data(ordered, by_name=role == "message") if needs_conversion else ordered
+        data = _to_writable_data(ordered, by_name=rules.by_name) if needs_conversion else ordered
         return to_json(data, fallback=to_json_data), ordered
     except WRITE_ERRORS as error:
         raise explain_write_error(what, value, error) from None
 
 
-def _checked_notes(value: Any, writable: Any, classes: set[type], what: str, role: Role) -> Notes:
+def _checked_notes(value: Any, writable: Any, classes: set[type], what: str, rules: _Rules) -> Notes:
     """Return the notes that restore a value, and warn about whatever they do not bring back.
 
     `writable` is the same value after `with_plain_times`.
     """
     reasons = {reason for compiled in filter(None, map(_record_type, classes)) for reason in compiled.needs_exact}
-    # Only a message is written by name, so only there can a name be mistaken for an alias.
-    is_exact = bool(reasons) if role == "message" else "init" in reasons
+    # "exact" tells the receiver to read with `CompiledType.exact_validator`. A constructor that computes fields always
+    # requires that. A name that can be mistaken for an alias matters only if records are written by name.
+    is_exact = bool(reasons) if rules.by_name else "init" in reasons
     own_notes: _OwnNotes = {}
-    warn_of_losses(what, list(_find_losses(value, writable, role, is_exact, own_notes)))
+    warn_of_losses(what, list(_find_losses(value, writable, rules, is_exact, own_notes)))
     notes = _notes_for_any_receiver(writable, own_notes)
     return notes | {"exact": True} if is_exact else notes
 
@@ -159,17 +195,21 @@ def _class_notes(value: Any, data: Any) -> Notes:
     notes, kind = class_note(type(value), type(data)), kind_of(value)
     if not isinstance(data, dict | list):
         # The serializer of an enclosing record may have used its own format, which the note could not parse.
-        return notes | detail_notes(value) if notes and to_json(value).strip(b'"').decode() == data else {}
-    parts, inner_notes = dict(parts_of(in_order(value) if type(value) in SETS else value)), dict[str, Any]()
+        if notes and to_json(value).strip(b'"').decode() == data:
+            return notes | detail_notes(value)
+        return {}
+    parts = dict(parts_of(in_order(value) if type(value) in SETS else value))
+    inner_notes: dict[str, list[Notes]] = {}
     if kind == "record" and isinstance(data, dict):
+        # The record comes back as a dict, whose keys may be the aliases of its fields.
         fields = getattr(value, "__pydantic_fields__", {})
         parts |= {field.serialization_alias: parts.get(name) for name, field in fields.items()}
-        inner_notes = {"items": [_class_notes(parts.get(key), field_data) for key, field_data in data.items()]}
+        inner_notes["items"] = [_class_notes(parts.get(key), field_data) for key, field_data in data.items()]
+    elif len(parts) == len(data) and isinstance(data, dict):
+        inner_notes["items"] = list(map(_class_notes, parts.values(), data.values()))
+        inner_notes["keys"] = list(map(_class_notes, parts, data))
     elif len(parts) == len(data):
-        inner_notes = {
-            "items": list(map(_class_notes, parts.values(), data.values() if isinstance(data, dict) else data))
-        }
-        inner_notes["keys"] = list(map(_class_notes, parts, data)) if isinstance(data, dict) else ()
+        inner_notes["items"] = list(map(_class_notes, parts.values(), data))
     return notes | {name: inner for name, inner in inner_notes.items() if any(inner)}
 
 
@@ -192,7 +232,7 @@ def _record_type(cls: type) -> CompiledType | None:
 
 def _has_ignored_serializers(cls: type) -> bool:
     """Return whether a class is a standard dataclass with user-defined serializers, which `to_json` would ignore."""
-    return is_dataclass(cls) and not hasattr(cls, "__pydantic_serializer__") and may_encrypt(cls)
+    return is_dataclass(cls) and not hasattr(cls, "__pydantic_serializer__") and has_user_serializers(cls)
 
 
 def _to_writable_data(value: Any, by_name: bool, is_in_record: bool = False) -> Any:
@@ -225,32 +265,35 @@ def _record_data(record: Any, by_name: bool) -> Any:
         return record
     fields = {name: _to_writable_data(part, by_name, is_in_record=True) for name, part in parts_of(record)}
     data = fields["root"] if isinstance(record, RootModel) else fields
-    return with_encrypted_fields(record, data) if may_encrypt(cls) else data
+    return with_encrypted_fields(record, data) if has_user_serializers(cls) else data
 
 
-def _find_losses(value: Any, writable: Any, role: Role, is_exact: bool, own_notes: _OwnNotes) -> Iterator[Loss]:
+def _find_losses(value: Any, writable: Any, rules: _Rules, is_exact: bool, own_notes: _OwnNotes) -> Iterator[Loss]:
     """Yield what differs when each outermost record, array, time and numpy scalar is read back as its own class.
 
     Notes that are found on the way are added to `own_notes`.
     """
-    cls, round_trip = type(value), _round_trip(value, writable, role, is_exact, own_notes)
+    cls = type(value)
+    round_trip = _round_trip(value, writable, rules, is_exact, own_notes)
     # The receiver fills in a generic class's type variables. Reading without them proves nothing, so its parts are
     # checked one by one.
     is_generic = hasattr(cls, "__parameters__") and cls.__parameters__ != ()
     if round_trip is not None:
         yield from round_trip.losses
-        # Changes to an editable payload do no harm: unedited fields are returned as the code passed them.
-        yield from () if role == "editable" else round_trip.changes
+        if rules.reports_changes:
+            yield from round_trip.changes
         if round_trip.problems and not is_generic:
             problem = round_trip.problems[0]
             yield Loss(problem.path, f"{cls.__name__}{_INDEX.sub('[]', problem.path[1:])}: {problem.message}")
     if round_trip is None or is_generic:
         for (key, part), (_, writable_part) in zip(parts_of(value), parts_of(writable), strict=True):
-            yield from () if type(key) in SCALARS else _find_losses(key, key, role, is_exact, own_notes)
-            yield from () if type(part) in SCALARS else _find_losses(part, writable_part, role, is_exact, own_notes)
+            if type(key) not in SCALARS:
+                yield from _find_losses(key, key, rules, is_exact, own_notes)
+            if type(part) not in SCALARS:
+                yield from _find_losses(part, writable_part, rules, is_exact, own_notes)
 
 
-def _round_trip(value: Any, writable: Any, role: Role, is_exact: bool, own_notes: _OwnNotes) -> RoundTrip | None:
+def _round_trip(value: Any, writable: Any, rules: _Rules, is_exact: bool, own_notes: _OwnNotes) -> RoundTrip | None:
     """Read a value back as its own class, and return the comparison.
 
     Return None if the value needs no check, or if its class rejects the JSON. A receiver that declares the class then
@@ -265,22 +308,23 @@ def _round_trip(value: Any, writable: Any, role: Role, is_exact: bool, own_notes
         return None
     try:
         compiled = compiled_type(cls)
-        loaded, may_swap = _read_back(compiled, writable, role, is_exact)
+        loaded, may_swap = _read_back(compiled, writable, rules, is_exact)
         loaded = restore(loaded, _notes_for_any_receiver(writable, own_notes))
-        if role in ("edit", "editable") and not classes_in(value).isdisjoint((File, Link)):
-            loaded = replace_parts(loaded, lambda cls: cls is dict, _as_document, role)
-        round_trip = RoundTrip(compiled.excluded_fields)
-        round_trip.compare_restored(value, loaded)
-        may_have_own_notes = role in ("message", "answer") and kind_of(value) == "record"
+        if rules.has_documents and not classes_in(value).isdisjoint((File, Link)):
+            loaded = replace_parts(loaded, lambda cls: cls is dict, _as_document, rules.role)
+        round_trip = RoundTrip(compiled.excluded_fields, is_restored=True)
+        round_trip.compare(value, loaded)
+        may_have_own_notes = rules.has_own_notes and kind_of(value) == "record"
         if may_have_own_notes and (round_trip.problems or round_trip.losses):
+            # Compare again, this time collecting notes for the differences. Only the rest remain findings.
             round_trip = RoundTrip(compiled.excluded_fields)
             own_notes[id(writable)] = round_trip.compare(value, loaded) or own_notes.get(id(writable), {})
     # The user's validators may raise anything.
     except Exception:  # noqa: BLE001
         return None
-    if may_swap and round_trip.changes and role != "editable":
+    if may_swap and round_trip.changes and rules.reports_changes:
         problem = f"a serializer of {cls.__name__} may swap the classes in a union; change the value in a validator"
-        raise InvalidValueError(role, (("$", problem),))
+        raise InvalidValueError(rules.role, (("$", problem),))
     return round_trip
 
 
@@ -295,9 +339,9 @@ def _class_of_receiver(value: Any) -> type | None:
     return cls if may_change else None
 
 
-def _read_back(compiled: CompiledType, value: Any, role: Role, is_exact: bool) -> tuple[Any, bool]:
+def _read_back(compiled: CompiledType, value: Any, rules: _Rules, is_exact: bool) -> tuple[Any, bool]:
     """Return what a type reads from a value's JSON, and whether a serializer may have swapped a union's classes."""
-    data = to_json(_to_writable_data(value, by_name=role == "message"), fallback=to_json_data)
+    data = to_json(_to_writable_data(value, by_name=rules.by_name), fallback=to_json_data)
     if not compiled.declared_classes.competing_classes:
         return (compiled.exact_validator if is_exact else compiled.usual_validator).validate_json(data), False
     provenance = Provenance(layout_of(value))
@@ -339,6 +383,7 @@ def _notes_on_parts(value: Any, parts: dict[Any, Any], own_notes: _OwnNotes) -> 
         return {"members": {set_member_key(parts[key]): inner for key, inner in notes_by_key.items()}}
     if all(type(key) is str for key in parts):
         return {"fields": notes_by_key}
+    # In notes by position, 0 stands for a part without any.
     return {"items": [notes_by_key.get(key, 0) for key in parts]}
 
 

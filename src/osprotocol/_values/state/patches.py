@@ -4,14 +4,25 @@ A replay does not execute a finished step, so it repeats the step's changes from
 between two snapshots becomes a *change*: a JSON object whose key ``at`` is the path of the *holder*, the container or
 object that was changed. Stored steps have these forms, so their meaning must never change:
 
-    set, delete, order   items of a dict; ``order`` lists all keys, if the other two would not produce their order
-    attributes, delete   attributes of an object
-    from, to, items      a slice of a list and what replaces it, with the earlier ``length`` of the list
-    add, discard         members of a set
-    content, position    the whole content of an array, a buffer or an in-memory stream, and the stream's position
+    holder      key          content
+    dict        set          the new and changed items
+                delete       the deleted keys, if any
+                order        all keys, only if setting and deleting would not produce their order
+    object      attributes   the new and changed attributes
+                delete       the names of the deleted attributes, if any
+    list        from, to     the slice of the earlier list that was replaced
+                items        what replaces that slice
+                length       the earlier length of the list
+    set         add          the new members
+                discard      the removed members
+    any other   content      the whole content of an array, a buffer or an in-memory stream
+                position     only for a stream, its position
 
-``was`` is a checksum of what the change replaced. Values are tagged JSON (see `tagged/data.py`). An object that was
-already part of the shared data is written as a reference, ``{"$type": "at", "value": PATH}``, so it keeps its identity.
+`PatchWriter._change` writes these forms, and `PatchReader._prepare` tells them apart by their keys.
+
+Except for a set, ``was`` is a checksum of what the change replaced. Values are tagged JSON (see `tagged/data.py`). An
+object that was already part of the shared data is written as a reference, ``{"$type": "at", "value": PATH}``, so it
+keeps its identity. `snapshots.py` defines `Snapshot`, `Difference` and `Node`, the place of a holder in a snapshot.
 """
 
 from __future__ import annotations
@@ -21,7 +32,7 @@ from collections.abc import Callable
 from functools import partial
 from io import BytesIO, StringIO
 from types import MemberDescriptorType
-from typing import Any, TypeAlias
+from typing import Any, NamedTuple, TypeAlias
 from zlib import crc32
 
 from osprotocol._values.identity.content import canonical
@@ -33,6 +44,7 @@ from osprotocol._values.tagged.exceptions import ExceptionReader
 from osprotocol._values.tagged.objects import ObjectWriter, dump_tagged, load_tagged
 
 Change: TypeAlias = dict[str, Any]
+"""A stored change, in one of the forms that the module's docstring lists."""
 OnLoss: TypeAlias = Callable[[Difference, Any, UnstorableError], None]
 """A callback for a change that cannot be stored. It may raise.
 
@@ -40,6 +52,18 @@ It gets the difference, the affected key (or `ABSENT` if the whole difference is
 """
 _AT = "at"
 """Both the key of a change's path, and the type tag of a reference to an existing object."""
+
+
+class _PreparedChange(NamedTuple):
+    """A decoded change that has not been applied yet.
+
+    Attributes:
+        apply: makes the change in its holder.
+        is_as_before: whether the holder still has what the change replaced when it was stored.
+    """
+
+    apply: Callable[[], None]
+    is_as_before: bool
 
 
 def path_of(node: Node) -> list[Any]:
@@ -58,6 +82,7 @@ class PatchWriter(ObjectWriter):
         self._snapshot = snapshot
 
     def _write_by_kind(self, value: Any) -> Any:
+        """Override `TaggedWriter._write_by_kind`, to write an object of the snapshot as a reference."""
         # Python may use one object for equal constants, so the identity of a tuple or frozenset means nothing.
         may_be_constant = isinstance(value, tuple | frozenset)
         if may_be_constant or value not in self._snapshot:
@@ -167,15 +192,19 @@ class PatchReader(ExceptionReader):
         for segment in path[1:]:
             if isinstance(segment, str):
                 current = attributes_of(current)[segment[1:]]
-            elif (base := container_base_of(type(current))) is None or (
-                isinstance(current, dict) and load_tagged(segment[0]) not in current
-            ):
+                continue
+            base = container_base_of(type(current))
+            if base is None:
                 raise KeyError(segment[0])
-            else:
-                current = base.__getitem__(current, load_tagged(segment[0]))
+            key = load_tagged(segment[0])
+            # Without this check, a defaultdict would create the missing item.
+            if isinstance(current, dict) and key not in current:
+                raise KeyError(segment[0])
+            current = base.__getitem__(current, key)
         return current
 
     def _read_tagged(self, name: str, data: dict[str, Any]) -> Any:
+        """Override `TaggedReader._read_tagged`, to resolve references to existing objects."""
         return self.find(data["value"]) if name == _AT else super()._read_tagged(name, data)
 
     def apply(self, changes: list[Change], is_shared: Callable[[Any], bool]) -> list[list[Any]]:
@@ -196,40 +225,45 @@ class PatchReader(ExceptionReader):
         for change in changes:
             holder = self.find(change[_AT])
             action, is_as_before = self._prepare(holder, change)
-            if is_as_before or not is_shared(holder):
-                actions.append(action)
-                # A change that begins at the end of a list only appends, and so overwrites nothing.
-                overwritten += [] if is_as_before or change.get("from", -1) == change.get("length") else [change[_AT]]
+            if not is_as_before and is_shared(holder):
+                continue
+            actions.append(action)
+            # A change that begins at the end of a list only appends, and so overwrites nothing.
+            only_appends = "from" in change and change["from"] == change["length"]
+            if not is_as_before and not only_appends:
+                overwritten.append(change[_AT])
         for action in actions:
             action()
         return overwritten
 
-    def _prepare(self, holder: Any, change: Change) -> tuple[Callable[[], None], bool]:
-        """Return a function that applies a change, and whether the holder still has what the change replaced."""
+    def _prepare(self, holder: Any, change: Change) -> _PreparedChange:
+        """Decode a change of any form, without applying it."""
         current: Any = attributes_of(holder) if "attributes" in change else items_of(holder)
         if "attributes" in change or "set" in change:
-            values, deleted = (
-                self.read(change.get("set", change.get("attributes"))),
-                load_tagged(change.get("delete", [])),
-            )
-            is_as_before = (
-                _replaced_checksum([current.get(key, ABSENT) for key in (*values, *deleted)]) == change["was"]
-            )
-            values |= dict.fromkeys(deleted, ABSENT)
-            if "attributes" in change:
-                return partial(put_attributes, holder, values), is_as_before
-            return partial(put_items, holder, values, load_tagged(change.get("order", []))), is_as_before
+            return self._prepare_dict_change(holder, change, current)
         if "items" in change:
             is_as_before = (
                 len(current) == change["length"]
                 and _replaced_checksum(current[change["from"] : change["to"]]) == change["was"]
             )
-            return partial(_splice, holder, change, self.read(change["items"])), is_as_before
+            return _PreparedChange(partial(_splice, holder, change, self.read(change["items"])), is_as_before)
         if "add" in change:
-            return partial(put_members, holder, load_tagged(change["add"]), load_tagged(change["discard"])), True
-        return partial(_replace_content, holder, load_tagged(change["content"]), change), _replaced_checksum(
-            [current]
-        ) == change["was"]
+            action = partial(put_members, holder, load_tagged(change["add"]), load_tagged(change["discard"]))
+            return _PreparedChange(action, is_as_before=True)
+        action = partial(_replace_content, holder, load_tagged(change["content"]), change)
+        return _PreparedChange(action, is_as_before=_replaced_checksum([current]) == change["was"])
+
+    def _prepare_dict_change(self, holder: Any, change: Change, current: dict[Any, Any]) -> _PreparedChange:
+        """Decode a change of a dict's items or of attributes. `current` is what the holder has of those."""
+        values = self.read(change["set"] if "set" in change else change["attributes"])
+        deleted = load_tagged(change.get("delete", []))
+        replaced = [current.get(key, ABSENT) for key in (*values, *deleted)]
+        is_as_before = _replaced_checksum(replaced) == change["was"]
+        values |= dict.fromkeys(deleted, ABSENT)
+        if "attributes" in change:
+            return _PreparedChange(partial(put_attributes, holder, values), is_as_before)
+        order = load_tagged(change.get("order", []))
+        return _PreparedChange(partial(put_items, holder, values, order), is_as_before)
 
 
 def put_attributes(holder: Any, values: dict[str, Any]) -> None:
@@ -279,12 +313,14 @@ def _splice(holder: Any, change: Change, items: list[Any]) -> None:
     current, length = items_of(holder), change["length"]
     # Code that runs again on replay, such as a hook, may have appended items while the step was running, and the change
     # may or may not include them. An appended item replaces an equal one in the change, so that it does not appear
-    # twice. The empty bytes keep that one from matching again.
-    appended, contents = [], [canonical(item) for item in items] if len(current) > length else []
+    # twice.
+    appended = []
+    unmatched: list[bytes | None] = [canonical(item) for item in items] if len(current) > length else []
     for item in current[length:]:
-        if (content := canonical(item)) in contents:
-            index = contents.index(content)
-            items[index], contents[index] = item, b""
+        if (content := canonical(item)) in unmatched:
+            index = unmatched.index(content)
+            items[index] = item
+            unmatched[index] = None
         else:
             appended.append(item)
     put_list(holder, [*current[: change["from"]], *items, *current[change["to"] : length], *appended])
@@ -301,5 +337,5 @@ def _replace_content(holder: Any, content: Any, change: Change) -> None:
         holder[:] = content
     elif library_of(type(holder)) == "numpy":
         sys.modules["numpy"].copyto(holder, content)
-    else:
+    else:  # A frame takes over the state of the loaded one, as if it were unpickled.
         holder.__setstate__(content.__getstate__())

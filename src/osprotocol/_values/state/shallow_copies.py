@@ -27,6 +27,8 @@ _BUILTINS: Final = frozenset((dict, list, tuple, set, frozenset))
 _MODEL_SLOTS: Final = ("__pydantic_fields_set__", "__pydantic_extra__", "__pydantic_private__")
 """The attributes that a pydantic model has outside its `__dict__`."""
 _SLOTS_OF: Final = attrgetter("__dict__", *_MODEL_SLOTS)
+_ITEMS_PER_ATTRIBUTE: Final = 20
+"""About how many items can be copied in the time that one attribute takes."""
 
 
 class ShallowCopy(NamedTuple):
@@ -41,7 +43,7 @@ class ShallowCopy(NamedTuple):
         is_plain: whether the holder is a built-in container or a fully copied record, and directly holds no function,
             iterator or client. Such a copy does not depend on a snapshot's rules for other objects, so it can be
             checked by a `ChangeDetector` and reused.
-        size: a rough measure of the work that the copy took, in which 20 items count as one attribute.
+        size: a rough measure of the work that the copy took, in attributes.
     """
 
     holder: Any
@@ -66,9 +68,8 @@ def copy_shallowly(value: Any, *, is_public: bool) -> ShallowCopy:
     parts = _compound_parts(items) + _compound_parts(attributes)
     is_whole_record = kind == "record" and items is None and not is_public
     is_plain = (type(value) in _BUILTINS or is_whole_record) and LIVE_KINDS.isdisjoint(map(kind_of, parts))
-    return ShallowCopy(
-        value, items, attributes, is_public, parts, is_plain, 1 + len(attributes) + len(items or ()) // 20
-    )
+    size = 1 + len(attributes) + len(items or ()) // _ITEMS_PER_ATTRIBUTE
+    return ShallowCopy(value, items, attributes, is_public, parts, is_plain, size)
 
 
 def _compound_parts(container: Any) -> tuple[Any, ...]:
@@ -91,7 +92,8 @@ def items_of(value: Any) -> Any:
     if base is not None:
         if issubclass(base, dict):
             return dict(base.items(value))
-        return (set if base in (set, frozenset) else list)(base.__iter__(value))
+        items = base.__iter__(value)
+        return set(items) if base in (set, frozenset) else list(items)
     if isinstance(value, StringIO | BytesIO):
         return None if value.closed else canonical([value.getvalue(), value.tell()])
     return canonical(value) if kind_of(value) in ("array", "buffer") else None
@@ -106,9 +108,18 @@ class ChangeDetector:
     """Checks whether any of many holders has changed since its shallow copy was taken. All copies must be plain.
 
     Values are compared by identity, so that no `__eq__` can hide a change. Only keys and the members of sets are
-    compared by equality. The expected lengths, keys and values are flattened into three lists, in this order: lists,
-    dicts, pydantic models, other records, and last the slots of the models. `is_unchanged` must flatten the holders in
-    the same order.
+    compared by equality.
+
+    For speed, the contents of all holders are concatenated into three flat lists: lengths, keys and values. The
+    constructor builds them from the copies, and `is_unchanged` builds them from the holders, in the same order:
+
+                   lists   dicts   `__dict__` of models   other records   slots of models
+        lengths      x       x              x                   x
+        keys                 x              x                   x
+        values       x       x              x                   x                x
+
+    With the list ``[a, b]`` and the dict ``{"k": c}``, the lengths are ``[2, 1]``, the keys ``["k"]`` and the values
+    ``[a, b, c]``. The lengths reveal an item that has moved from the end of one holder to the start of the next.
 
     Attributes:
         _empty: the containers that were empty.
@@ -129,31 +140,30 @@ class ChangeDetector:
         self._empty = [copy.holder for copy in containers if not copy.items]
         # Tuples and frozensets cannot change, so they need no check.
         self._sets, self._expected_members = _holders_and_items(set, non_empty)
-        live_dicts, dicts = _holders_and_items(dict, non_empty)
-        live_lists, lists = _holders_and_items(list, non_empty)
+        live_dicts, expected_dicts = _holders_and_items(dict, non_empty)
+        live_lists, expected_lists = _holders_and_items(list, non_empty)
         models, records = _models_and_other_records(copies)
         self._models = [copy.holder for copy in models]
         self._records = [copy.holder for copy in records]
         self._dicts = [*live_dicts, *map(DICT_OF, self._models)]
         self._value_views = [*live_lists, *map(dict.values, self._dicts)]
 
-        dicts += [_without_slots(copy.attributes) for copy in models]
-        dicts += [copy.attributes for copy in records]
+        expected_dicts += [_without_slots(copy.attributes) for copy in models]
+        expected_dicts += [copy.attributes for copy in records]
         # The `__dict__` itself is included, because a view would not show that it was replaced.
         slots = [(DICT_OF(copy.holder), *map(copy.attributes.get, _MODEL_SLOTS)) for copy in models]
-        self._expected_lengths = list(map(len, lists + dicts))
-        self._expected_keys = flatten(dicts)
-        self._expected_values = flatten(chain(lists, map(dict.values, dicts), slots))
+        self._expected_lengths = list(map(len, expected_lists + expected_dicts))
+        self._expected_keys = flatten(expected_dicts)
+        self._expected_values = flatten(chain(expected_lists, map(dict.values, expected_dicts), slots))
 
     def is_unchanged(self) -> bool:
         """Return whether every holder still contains the same objects as its shallow copy."""
         if any(self._empty) or self._sets != self._expected_members:
             return False
         records = list(map(attributes_of, self._records))
-        if (
-            list(map(len, self._value_views + records)) != self._expected_lengths
-            or flatten(self._dicts + records) != self._expected_keys
-        ):
+        if list(map(len, self._value_views + records)) != self._expected_lengths:
+            return False
+        if flatten(self._dicts + records) != self._expected_keys:
             return False
         values = chain.from_iterable([*self._value_views, *map(dict.values, records), *map(_SLOTS_OF, self._models)])
         return all(map(is_, values, self._expected_values))

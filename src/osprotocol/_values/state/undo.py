@@ -4,11 +4,14 @@ When a step finishes, its record includes the changes of steps that are still ru
 interrupted and runs again, it would make its changes twice. So the record also has an *undo* for each of them, which
 `_runtime/shared_state.py` applies before the step runs again.
 
-An undo is a JSON object whose key ``at`` is the path of the *holder*, the container or object that was changed. Stored
-steps have these forms:
+An undo is a JSON object whose key ``at`` is the path of the *holder*, the container or object that was changed. Paths
+and values are written as in `patches.py`. Stored steps have these forms:
 
-    keys, attributes   for each key, its values ``before`` and ``after``; one is left out if the key was absent
-    added, removed     items of a list, with the index ``from`` which they were changed; or members of a set
+    holder   keys
+    dict     keys                   for each changed key, its `_Sides`
+    object   attributes             the same for each changed attribute
+    list     from, added, removed   the index at which the step has put the items ``added`` in the place of ``removed``
+    set      added, removed         the members that the step has added and removed
 """
 
 from __future__ import annotations
@@ -16,7 +19,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from decimal import Decimal
 from functools import partial
-from typing import Any
+from typing import Any, TypedDict
 
 from osprotocol._values.inspection.kinds import attributes_of, kind_of
 from osprotocol._values.state.patches import (
@@ -36,6 +39,21 @@ from osprotocol._values.tagged.data import UnstorableError
 _NUMBERS = (int, float, Decimal)
 
 
+class _Sides(TypedDict, total=False):
+    """The values of one key before and after a step. A side is left out if the key was absent."""
+
+    before: Any
+    after: Any
+
+
+_DecodedUndo = TypedDict(
+    "_DecodedUndo",
+    {"keys": dict[Any, _Sides], "attributes": dict[str, _Sides], "from": int, "added": list[Any], "removed": list[Any]},
+    total=False,
+)
+"""An undo with Python values instead of tagged JSON, and without ``at``. It has only the keys of one form."""
+
+
 def undo_of(difference: Difference, snapshot: Snapshot) -> Change | None:
     """Return the undo for a difference, or None if its holder is no longer in the data.
 
@@ -48,7 +66,8 @@ def undo_of(difference: Difference, snapshot: Snapshot) -> Change | None:
     """
     if difference.node.holder not in snapshot:
         return None
-    node, before, after = snapshot.node_of(difference.node.holder), difference.before, difference.after
+    node = snapshot.node_of(difference.node.holder)
+    before, after = difference.before, difference.after
     undo: Change
     if isinstance(after, dict):
         sides = ("before", before), ("after", after)
@@ -70,15 +89,17 @@ def prepare_undo(undo: Change, root: Any) -> Callable[[], None]:
     The data under `root` must be as it was when the undo was written, but may change before the function is called.
     """
     reader = PatchReader(root)
-    return partial(_apply_undo, reader.find(undo["at"]), reader.read({key: undo[key] for key in undo if key != "at"}))
+    holder = reader.find(undo["at"])
+    decoded: _DecodedUndo = reader.read({key: undo[key] for key in undo if key != "at"})
+    return partial(_apply_undo, holder, decoded)
 
 
-def _apply_undo(holder: Any, undo: Change) -> None:
+def _apply_undo(holder: Any, undo: _DecodedUndo) -> None:
     """Apply a decoded undo to its holder."""
     if "attributes" in undo:
         put_attributes(holder, _reverted_values(attributes_of(holder), undo["attributes"]))
     elif "keys" in undo:
-        put_items(holder, _reverted_values(items_of(holder), undo["keys"]), [])
+        put_items(holder, _reverted_values(items_of(holder), undo["keys"]), order=[])
     elif "from" in undo:
         items = items_of(holder)
         # Other steps may have shifted the items, so remove the match that is nearest to the original index.
@@ -89,7 +110,7 @@ def _apply_undo(holder: Any, undo: Change) -> None:
         items[undo["from"] : undo["from"]] = undo["removed"]
         put_list(holder, items)
     else:
-        put_members(holder, undo["removed"], undo["added"])
+        put_members(holder, added=undo["removed"], removed=undo["added"])
 
 
 def _is_same_value(first: Any, second: Any) -> bool:
@@ -98,7 +119,7 @@ def _is_same_value(first: Any, second: Any) -> bool:
     return first is second or (is_value and type(first) is type(second) and first == second)
 
 
-def _reverted_values(current: dict[Any, Any], sides_by_key: dict[Any, dict[str, Any]]) -> dict[Any, Any]:
+def _reverted_values(current: dict[Any, Any], sides_by_key: dict[Any, _Sides]) -> dict[Any, Any]:
     """Return the value that each changed key would have without the step's change. `ABSENT` means to delete the key.
 
     A key that still has the step's value gets its earlier one. If another step has changed it since, numbers are
@@ -108,17 +129,20 @@ def _reverted_values(current: dict[Any, Any], sides_by_key: dict[Any, dict[str, 
     """
     reverted = {}
     for key, sides in sides_by_key.items():
-        value, before, after = current.get(key, ABSENT), sides.get("before", ABSENT), sides.get("after", ABSENT)
+        value = current.get(key, ABSENT)
+        before, after = sides.get("before", ABSENT), sides.get("after", ABSENT)
+        initial_count = 0 if before is ABSENT else before
         if _is_same_value(value, after):
             reverted[key] = before
-        elif all(type(operand) in _NUMBERS for operand in (value, after)) and (
-            before is ABSENT or type(before) in _NUMBERS
-        ):
-            reverted[key] = value - (after - (0 if before is ABSENT else before))
-        elif (
-            all(type(operand) is str for operand in (value, before, after))
-            and value.startswith(after)
-            and after.startswith(before)
-        ):
+        elif all(type(operand) in _NUMBERS for operand in (initial_count, after, value)):
+            reverted[key] = value - (after - initial_count)
+        elif _was_appended_to(before, after, value):
             reverted[key] = before + value[len(after) :]
     return reverted
+
+
+def _was_appended_to(before: Any, after: Any, current: Any) -> bool:
+    """Return whether three successive values are strings of which each begins with the previous one."""
+    if not all(type(text) is str for text in (before, after, current)):
+        return False
+    return bool(current.startswith(after) and after.startswith(before))

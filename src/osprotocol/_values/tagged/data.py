@@ -11,20 +11,27 @@ other keys of a tagged object are:
     http     a request, a response or headers; see `http_messages.py`
     fields   the attributes; a model also has ``set`` (the fields that were set), ``extra`` and ``private``
 
-Shared and cyclic references survive. Mutable objects are numbered from 0 in the order in which they are written, and
-``{"$type": "same", "value": 3}`` refers to number 3. `TaggedWriter` and `TaggedReader` must therefore number the same
-objects in the same order.
+The form depends on the value's *kind*, which `inspection/kinds.py` defines. Shared and cyclic references survive:
+mutable objects are numbered from 0 in the order in which they are written, and ``{"$type": "same", "value": 3}`` refers
+to number 3. `TaggedWriter` and `TaggedReader` must therefore number the same objects, each before its parts:
+
+    kind                                        form                                 numbered
+    atom: a number, date, enum member...        JSON's own, scalar, or by `Codec`    no
+    tuple, frozenset and their subclasses       value or items                       no
+    any other sequence, set or mapping          JSON's own, value or items           yes
+    record: a model, dataclass or namespace     fields                               yes
+    UserDict, UserList, ChainMap                fields                               yes
+    buffer, array, or any other data            by `Codec`; a bytearray in hex       yes
+    live: an iterator, callable, other object   http, or as a subclass decides       as a subclass decides
 
 Reading calls no constructor or validator of a container or record, and it never imports a module: only classes that are
-already loaded are found.
+already loaded are found (see `class_names.py`).
 """
 
 from __future__ import annotations
 
 import math
-import sys
 from collections import ChainMap, UserDict, UserList, defaultdict, deque
-from collections.abc import Iterator
 from dataclasses import MISSING, fields, is_dataclass
 from enum import Enum
 from types import SimpleNamespace
@@ -33,7 +40,6 @@ from typing import Any, Final
 from pydantic import BaseModel
 
 from osprotocol._foundation import limits
-from osprotocol._foundation.packages import is_installed
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.inspection.kinds import (
     LIVE_KINDS,
@@ -49,6 +55,7 @@ from osprotocol._values.problems import find_problem
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.provenance import digest_form
 from osprotocol._values.tagged import http_messages
+from osprotocol._values.tagged.class_names import class_named, stored_class_name
 from osprotocol.errors import OSProtocolError
 
 TYPE_KEY: Final = "$type"
@@ -57,8 +64,6 @@ _REFERENCE_TAG = "same"
 """The tag of a reference to an object that was written earlier."""
 _BUILTIN_CONTAINER_BY_TAG = {"tuple": tuple, "set": set, "frozenset": frozenset, "dict": dict}
 """The built-in containers that are tagged with a bare name, without a module."""
-STAND_IN_MARKER = "__osp_stand_in__"
-"""The attribute that marks a class which only borrows another's name, for a log. Lookups by name skip such classes."""
 
 
 class UnstorableError(Exception):
@@ -67,66 +72,6 @@ class UnstorableError(Exception):
     def __init__(self, part: Any) -> None:
         super().__init__(f"a value of type {type(part).__name__} cannot be stored")
         self.part = part
-
-
-def stored_class_name(cls: type) -> str:
-    """Return the name under which a class is stored: its module and its qualified name."""
-    return f"{cls.__module__}.{cls.__qualname__}"
-
-
-def subclass_named(name: str, *bases: type) -> Any:
-    """Return the class with a stored name among `bases` and their loaded subclasses; None if there is none."""
-    return next((cls for cls in _with_subclasses(bases) if stored_class_name(cls) == name), None)
-
-
-def _with_subclasses(bases: tuple[type, ...]) -> Iterator[type]:
-    """Yield some classes and all their loaded subclasses, breadth-first, except those marked with `STAND_IN_MARKER`."""
-    pending, seen = list(bases), set[int]()
-    for cls in pending:
-        yield cls
-        subclasses: list[type] = type.__subclasses__(cls)
-        # Subclasses are listed in the order of their definition, so a class that was defined again is found first.
-        unseen = [
-            subclass
-            for subclass in reversed(subclasses)
-            if id(subclass) not in seen and STAND_IN_MARKER not in vars(subclass)
-        ]
-        seen.update(map(id, unseen))
-        pending += unseen
-
-
-def class_named(name: str) -> Any:
-    """Return the loaded class that has a stored name.
-
-    Raises:
-        LookupError: no such class is loaded.
-    """
-    # Python 3.13 defines the path classes in pathlib._local, and other versions in pathlib.
-    module, _, class_name = name.replace("pathlib._local.", "pathlib.").rpartition(".")
-    module_attribute = getattr(sys.modules.get(module), class_name, None)
-    if isinstance(module_attribute, type):
-        return module_attribute
-    # A nested or local class is not an attribute of its module, so search all loaded classes.
-    cls = subclass_named(name, object) or _find_script_or_imported_class(name)
-    if cls is None:
-        raise LookupError(f"the class {name} is not loaded")
-    return cls
-
-
-def _find_script_or_imported_class(name: str) -> type | None:
-    """Find a class whose file one process ran as a script and another imported; None if there is no clear match.
-
-    The class is ``__main__.Order`` in the first process, and ``shop.Order`` in the second. An imported name matches the
-    class of that name in ``__main__``. A name in ``__main__`` matches if exactly one class outside of installed
-    packages has its qualified name. Only names are compared, so an unrelated class of the same name may match.
-    """
-    qualname = name.removeprefix("__main__.")
-    if qualname == name:
-        main_class = getattr(sys.modules.get("__main__"), name.rpartition(".")[2], None)
-        return main_class if isinstance(main_class, type) else None
-    candidates = [cls for cls in _with_subclasses((object,)) if cls.__qualname__ == qualname]
-    candidates = [cls for cls in candidates if not is_installed(str(cls.__module__))]
-    return candidates[0] if len(candidates) == 1 else None
 
 
 class TaggedWriter:
@@ -157,6 +102,7 @@ class TaggedWriter:
         cls: type = type(value)
         if cls is float and not math.isfinite(value):
             return {TYPE_KEY: "float", "value": repr(value)}
+        # A scalar that JSON cannot hold, such as a string that is not valid Unicode, continues to `_write_atom`.
         if cls in SCALARS and find_problem(value) is None:
             return value
         if id(value) in self._written:
@@ -211,6 +157,7 @@ class TaggedWriter:
         """Write an immutable value without parts, such as a date, an enum member or an instance of a `str` subclass."""
         cls: type = type(value)
         base: Any = next((base for base in (str, int, float, bytes) if base in cls.__mro__[1:]), None)
+        # Enum members and numpy scalars may derive from these bases too, but the codec has forms of its own for them.
         if base is None or isinstance(value, Enum) or cls.__module__.startswith("numpy"):
             return write_with_codec(value, self.lost)
         # This returns the value as its base class, and bypasses overrides such as __str__.
@@ -270,18 +217,18 @@ def write_with_codec(value: Any, lost: list[str]) -> dict[str, Any]:
         )
     except (OSProtocolError, LookupError):
         raise UnstorableError(value) from None
-    is_secret = hasattr(value, "get_secret_value")
-    if type(restored) is not cls or canonical(restored) != canonical(value) or (is_secret and restored != value):
+    if type(restored) is not cls or canonical(restored) != canonical(value):
         raise UnstorableError(value)
-    # Drop the type metadata that reading the value does not need.
+    # pydantic writes a secret such as a `SecretStr` as a mask, so the secret itself is compared too.
+    if hasattr(value, "get_secret_value") and restored != value:
+        raise UnstorableError(value)
+    # The form that digests cover has only the type metadata that reading the value needs.
     text = digest_form(text)
     # Store parsed data instead of text if that loses nothing, so that secrets in it are redacted like any others.
-    is_plain = encode(data := decode(text)) == text.decode()
-    return (
-        {TYPE_KEY: stored_class_name(cls), "value": data}
-        if is_plain
-        else {TYPE_KEY: stored_class_name(cls), "json": text.decode()}
-    )
+    data = decode(text)
+    if encode(data) == text.decode():
+        return {TYPE_KEY: stored_class_name(cls), "value": data}
+    return {TYPE_KEY: stored_class_name(cls), "json": text.decode()}
 
 
 class TaggedReader:
@@ -357,10 +304,10 @@ class TaggedReader:
             if issubclass(base, dict):
                 for key, item in data["items"]:
                     base.__setitem__(container, self.read(key), self.read(item))
+            elif base is deque:
+                base.__init__(container, list(map(self.read, data["items"])), data["maxlen"])
             else:
-                base.__init__(
-                    container, list(map(self.read, data["items"])), *([data["maxlen"]] if base is deque else [])
-                )
+                base.__init__(container, list(map(self.read, data["items"])))
         if "factory" in data:
             container.default_factory = class_named(data["factory"])
         return self._set_attributes(container, data)
@@ -373,13 +320,13 @@ class TaggedReader:
 
     def _read_fields(self, cls: Any, data: dict[str, Any]) -> Any:
         """Create an instance from its stored attributes, without calling its constructor or validators."""
-        instance = self._remember((SimpleNamespace if issubclass(cls, SimpleNamespace) else object).__new__(cls))
+        base: Any = SimpleNamespace if issubclass(cls, SimpleNamespace) else object
+        instance = self._remember(base.__new__(cls))
         attributes = self._read_values(data["fields"])
         if issubclass(cls, BaseModel):
             for key in ("extra", "private"):
-                object.__setattr__(
-                    instance, f"__pydantic_{key}__", self._read_values(data[key]) if key in data else None
-                )
+                part_by_name = self._read_values(data[key]) if key in data else None
+                object.__setattr__(instance, f"__pydantic_{key}__", part_by_name)
             object.__setattr__(instance, "__pydantic_fields_set__", set(data["set"]))
         for name, value in (attributes | _new_defaults(cls, attributes)).items():
             set_attribute(instance, name, value)

@@ -18,15 +18,9 @@ from pydantic_core import PydanticCustomError
 
 from osprotocol._foundation import limits
 from osprotocol._values.json import encode
-from osprotocol._values.serialization.excerpts import may_be_encrypted
-from osprotocol._values.tagged.data import (
-    TYPE_KEY,
-    TaggedReader,
-    TaggedWriter,
-    UnstorableError,
-    stored_class_name,
-    write_with_codec,
-)
+from osprotocol._values.serialization.excerpts import is_hidden_by_serializers
+from osprotocol._values.tagged.class_names import stored_class_name
+from osprotocol._values.tagged.data import TYPE_KEY, TaggedReader, TaggedWriter, UnstorableError, write_with_codec
 
 _SKIPPED_NATIVE_FIELDS = {(AttributeError, "obj")}
 """The native fields that are not stored, as (class, name). They only serve Python's "Did you mean" suggestions."""
@@ -52,7 +46,7 @@ class _PartWriter(ExceptionWriter):
     """
 
     def _write_fields(self, value: Any) -> dict[str, Any]:
-        if may_be_encrypted(value, type(value)):
+        if is_hidden_by_serializers(value, type(value)):
             # If the record does not come back the same, its serializers lose something rather than encrypt it.
             with suppress(UnstorableError):
                 lost: list[str] = []

@@ -28,7 +28,7 @@ from osprotocol._runtime.redacted_errors import FailedStep, failed_steps
 from osprotocol._runtime.retry_later import RETRY_AFTER, RequestedDelays
 from osprotocol._runtime.stored.events import FAILED_RUN_FIELD, IDEMPOTENCY_KEY_FIELD
 from osprotocol._text.excerpts import items_in
-from osprotocol._values.tagged.data import stored_class_name, subclass_named
+from osprotocol._values.tagged.class_names import stored_class_name, subclass_named
 from osprotocol._values.tagged.exceptions import dump_exception, load_exception, subclass_with_message
 from osprotocol.errors import (
     BudgetExceededError,
