@@ -43,7 +43,8 @@ class Attachment(NamedTuple):
     def display_size(self) -> str:
         """The size for display, such as ``1.2 MB``."""
         if self.size < 1_000:
-            return f"{self.size} byte{'s' * (self.size != 1)}"
+            return "1 byte" if self.size == 1 else f"{self.size} bytes"
+        # From 999,500 bytes, rounding would show "1000 kB".
         return f"{self.size / 1e3:.0f} kB" if self.size < 999_500 else f"{self.size / 1e6:.1f} MB"
 
     @property
@@ -89,6 +90,7 @@ def attachment_of(value: Any) -> Attachment | None:
         return None
     if {name: type(field) for name, field in value.items()} != _FILE_FIELDS:
         return None
+    # JSON numbers are exact only below 2**53.
     is_valid = _DIGEST.fullmatch(value["sha256"]) and 0 <= value["size"] < 2**53
     return Attachment(*(value[name] for name in _FILE_FIELDS)) if is_valid else None
 
@@ -118,10 +120,15 @@ def replace_documents(value: Any, replace: Callable[[dict[str, Any]], Any]) -> A
 
 def attachments_in(value: Any) -> list[Attachment]:
     """Return the distinct files in JSON data, in order of appearance."""
-    seen: dict[Attachment | None, None] = {}
-    # This only visits the objects, because the callback returns None. The dict serves as an ordered set.
-    replace_documents(value, lambda part: seen.setdefault(attachment_of(part)))
-    return [attachment for attachment in seen if attachment is not None]
+    attachments = filter(None, map(attachment_of, _documents_in(value)))
+    return list(dict.fromkeys(attachments))
+
+
+def _documents_in(value: Any) -> list[dict[str, Any]]:
+    """Return each object in JSON data that has the key ``$file`` or ``$link``, valid or not, in order of appearance."""
+    documents: list[dict[str, Any]] = []
+    replace_documents(value, documents.append)  # `append` returns None, so nothing is replaced
+    return documents
 
 
 def digests_in(text: str | None) -> set[str]:
@@ -133,11 +140,7 @@ def adds_files(edited: Any, original: Any) -> bool:
     """Return whether an edited payload has a file, with or without content, that the original payload lacks."""
 
     def files_in(value: Any) -> list[dict[str, Any]]:
-        files: list[dict[str, Any]] = []
-        replace_documents(
-            value, lambda part: files.append(part) if FILE in part and part.keys() & {"sha256", "data"} else None
-        )
-        return files
+        return [part for part in _documents_in(value) if FILE in part and part.keys() & {"sha256", "data"}]
 
     original_files = files_in(original)
     return any(file not in original_files for file in files_in(edited))

@@ -39,7 +39,9 @@ def parse(
         value = from_json(data, allow_inf_nan=False)
     except (ValueError, TypeError) as error:  # pydantic raises TypeError for a lone surrogate in a `str`
         raise InvalidValueError(value_name, (("$", f"is not JSON: {error}"),)) from None
-    problem = (None if _is_shallow_and_finite(value) else find_problem(value)) or _find_duplicate_key(data)
+    problem = None if _is_shallow_and_finite(value) else find_problem(value)
+    if problem is None:
+        problem = _find_duplicate_key(data)
     if problem is not None:
         raise InvalidValueError(value_name, (problem,))
     return value
@@ -90,8 +92,10 @@ def _find_duplicate_key(data: bytes | str) -> tuple[str, str] | None:
 
 def _locate_duplicate_key(value: Any, path: str) -> tuple[str, str] | None:
     """Return the problem for the first duplicate key in data whose objects are `_Pairs`, or None."""
+    if not isinstance(value, list):
+        return None
     seen_keys: set[str | int] = set()
-    children = value if isinstance(value, _Pairs) else enumerate(value) if isinstance(value, list) else ()
+    children = value if isinstance(value, _Pairs) else enumerate(value)
     for name, child in children:
         child_path = path_to(path, name)
         if name in seen_keys:

@@ -6,10 +6,10 @@ moves. `kept_classes.py` therefore converts it to a `ClassTree`, changes that, a
 
 A *record* is a model or dataclass. The keys of a layout, called labels here, are:
 
-    a class name   the records of that class, with a layout for each field that holds further records
-    KEYS           the same for the keys of a small outermost dict
-    ITEMS          the layout of the items of all other containers, as one column
-    ORDER          in a mixed column, the index of each value's label; -1 for none
+    a class name        the records of that class, with a layout for each field that holds further records
+    `KEYS_LABEL`  "."   the same for the keys of a small outermost dict
+    `ITEMS_LABEL` "*"   the layout of the items of all other containers, as one column
+    `ORDER_LABEL` "?"   in a mixed column, the index of each value's label; `NO_LABEL` for a value without records
 
 For example, the layout of ``[Cat(), Dog()]`` is ``{"*": {"Cat": {}, "Dog": {}, "?": [0, 1]}}``.
 """
@@ -22,7 +22,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from osprotocol._values.schemas.reader import OTHER_NAMES, Schema, branches_at, child_branches
-from osprotocol._values.serialization.provenance import ITEMS_LABEL, KEYS_LABEL, ORDER_LABEL, Layout
+from osprotocol._values.serialization.provenance import ITEMS_LABEL, KEYS_LABEL, NO_LABEL, ORDER_LABEL, Layout
 
 
 @dataclass(slots=True)
@@ -77,12 +77,14 @@ def _fill_trees(column: list[_Cell], layout: Mapping[str, Any], root: Schema) ->
     loaded. `root` is the schema of the whole value.
     """
     labels = list(layout)
+    # Without an order, all values have the first label.
     order = layout.get(ORDER_LABEL, [0] * len(column))
     if not layout or len(order) != len(column):
         return  # there are no records, or a user's serializer has changed the shape of the JSON
     child_columns = defaultdict[tuple[str, str], list[_Cell]](list)
     for cell, label_index in zip(column, order, strict=True):
-        # The index -1 selects ORDER, which is the last key, so such a value is skipped.
+        if label_index == NO_LABEL:
+            continue
         label = labels[label_index]
         if label == ITEMS_LABEL:
             child_columns[label, ""] += [_child_cell(cell, key, root) for key in keys_of(cell.data)]
@@ -130,7 +132,7 @@ def to_layout(column: list[tuple[Any, ClassTree]]) -> Layout:
             layout[ITEMS_LABEL] = item_layout
     if layout and len(set(labels)) > 1:
         position_by_label = {label: position for position, label in enumerate(layout)}
-        layout[ORDER_LABEL] = [position_by_label.get(label, -1) for label in labels]
+        layout[ORDER_LABEL] = [position_by_label.get(label, NO_LABEL) for label in labels]
     return layout
 
 

@@ -33,11 +33,14 @@ def without_stale_computed_fields(edited: Any, original: Any, schema: Mapping[st
     """
 
     def computed_at(path: Path) -> set[str]:
-        branches = branches_at(schema, path)
-        listed = [name for branch in branches if isinstance(names := branch.get(COMPUTED), list) for name in names]
-        declared = {
-            name for branch in branches if isinstance(fields := branch.get("properties"), dict) for name in fields
-        }
+        """Return the names of the computed fields of the object at a path."""
+        listed: list[Any] = []
+        declared: set[str] = set()
+        for branch in branches_at(schema, path):  # each subschema that may describe the object
+            if isinstance(branch.get(COMPUTED), list):
+                listed += branch[COMPUTED]
+            if isinstance(branch.get("properties"), dict):
+                declared.update(branch["properties"])
         # Another member of a union may have an ordinary field of the same name, which approvers can edit.
         return {name for name in listed if isinstance(name, str)} - declared
 
@@ -49,8 +52,8 @@ def without_stale_computed_fields(edited: Any, original: Any, schema: Mapping[st
         computed = computed_at(path)
         return {key: without_computed(part, (*path, key)) for key, part in value.items() if key not in computed}
 
-    # Returns the edited part `new`, with its computed fields taken from `old` or marked as pending.
     def merge(new: Any, old: Any, path: Path) -> Any:
+        """Return the edited part `new`, with its computed fields taken from `old` or marked as pending."""
         if not isinstance(new, dict | list):
             return new
         new_inputs, old_inputs = without_computed(new, path), without_computed(old, path)
@@ -62,7 +65,8 @@ def without_stale_computed_fields(edited: Any, original: Any, schema: Mapping[st
             return [
                 merge(item, old_by_new_index.get(new_index), (*path, new_index)) for new_index, item in enumerate(new)
             ]
-        old_fields, computed = old if isinstance(old, dict) else {}, computed_at(path)
+        old_fields = old if isinstance(old, dict) else {}
+        computed = computed_at(path)
         fields = {key: merge(part, old_fields.get(key), (*path, key)) for key, part in new.items()}
         return fields | {key: PENDING for key in (*old_fields, *new) if key in computed}
 

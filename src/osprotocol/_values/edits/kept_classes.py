@@ -65,9 +65,8 @@ def with_classes_of(before: str, after: str, schema: Schema, fits: Fits) -> str:
     try:
         tree = to_tree(new, new_provenance.layout, schema)
         initial_layout = to_layout([(new, tree)])
-        _ClassMatcher(schema, old_provenance, fits).copy_classes(
-            old, new, to_tree(old, old_provenance.layout, schema), tree, branches_at(schema)
-        )
+        old_tree = to_tree(old, old_provenance.layout, schema)
+        _ClassMatcher(schema, old_provenance, fits).copy_classes(old, new, old_tree, tree, branches_at(schema))
         bases = {**old_provenance.bases_by_class, **new_provenance.bases_by_class}
         notes = notes_in(after)
     except (ValueError, TypeError, LookupError, AttributeError):
@@ -75,9 +74,8 @@ def with_classes_of(before: str, after: str, schema: Schema, fits: Fits) -> str:
     layout = to_layout([(new, tree)])
     if layout == initial_layout:
         return after
-    return after.rstrip() + metadata_for(
-        notes | new_provenance._replace(layout=layout, bases_by_class=bases).as_notes()
-    )
+    provenance = new_provenance._replace(layout=layout, bases_by_class=bases)
+    return after.rstrip() + metadata_for(notes | provenance.as_notes())
 
 
 @dataclass(frozen=True, slots=True)
@@ -179,12 +177,13 @@ def _edited_in_place(old: list[Any], new: list[Any], changed: list[int], old_tre
         for field in _field_texts(old[index]):
             indexes_by_field[field].append(index)
     index_by_unique_field = {field: indexes[0] for field, indexes in indexes_by_field.items() if len(indexes) == 1}
-    return {
-        index
-        for index in changed
-        if {index_by_unique_field[field] for field in _field_texts(new[index]) if field in index_by_unique_field}
-        == {index}
-    }
+    in_place = set()
+    for index in changed:
+        new_fields = _field_texts(new[index])
+        origins = {index_by_unique_field[field] for field in new_fields if field in index_by_unique_field}
+        if origins == {index}:
+            in_place.add(index)
+    return in_place
 
 
 def _field_texts(item: Any) -> list[bytes]:

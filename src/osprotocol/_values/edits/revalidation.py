@@ -36,11 +36,9 @@ def restore_untouched_fields(edited: Any, reloaded: Any, original: Any, *, is_in
         return original
     if kind not in ("record", "mapping", "sequence"):
         return edited
-    edited_parts, reloaded_parts, original_parts = (
-        dict(parts_of(edited)),
-        dict(parts_of(reloaded)),
-        dict(parts_of(original)),
-    )
+    edited_parts = dict(parts_of(edited))
+    reloaded_parts = dict(parts_of(reloaded))
+    original_parts = dict(parts_of(original))
     if reloaded_parts.keys() != original_parts.keys():  # a validator adds or removes parts, so they cannot be paired
         return original if is_in_record and is_equal(edited, reloaded) else edited
     is_in_record |= kind == "record"
@@ -69,6 +67,7 @@ def _paired_positions(new: dict[int, Any], old: dict[int, Any]) -> Iterator[tupl
     old_position = -1
     for position, item in new.items():
         following = old_position + 1
+        # Search to the end, and then from the beginning.
         candidates = chain(range(following, len(old)), range(min(following, len(old))))
         old_position = next(
             (candidate for candidate in candidates if item is old[candidate] or is_equal(item, old[candidate])),

@@ -35,7 +35,8 @@ def paired_items(before: list[Any], after: list[Any]) -> Iterator[tuple[int | No
     blocks = [(0, len(before), 0, len(after))]
     if max(len(before), len(after)) <= _MAX_ALIGNED_ITEMS:
         old, new = ([canonical(item) for item in items] for items in (before, after))
-        blocks = [block[1:] for block in SequenceMatcher(None, old, new, autojunk=False).get_opcodes()]
+        opcodes = SequenceMatcher(None, old, new, autojunk=False).get_opcodes()
+        blocks = [(start, end, new_start, new_end) for _, start, end, new_start, new_end in opcodes]
     for start, end, new_start, new_end in blocks:
         yield from zip_longest(range(start, end), range(new_start, new_end))
 
@@ -50,16 +51,14 @@ def with_notes_of(before: str | None, after: str) -> str:
         before: the JSON of the previous version with its type metadata; None if there is none.
         after: the JSON of the edited version, with any type metadata.
     """
-    # Notes are inherited only if the edit's own metadata consists of nothing but its classes and secrets.
-    class_notes, secrets_schema = provenance_of(after).as_notes(), merge_secrets_schemas(None, before, after)
-    if (
-        before is not None
-        and metadata_of(before)
-        and metadata_of(after) == with_secrets_schema(metadata_for(class_notes), secrets_schema_of(after))
-    ):
-        after = after.rstrip() + metadata_for(
-            _surviving_notes(decode(before), decode(after), notes_in(before)) | class_notes
-        )
+    class_notes = provenance_of(after).as_notes()
+    secrets_schema = merge_secrets_schemas(None, before, after)
+    if before is not None and metadata_of(before):
+        classes_and_secrets = with_secrets_schema(metadata_for(class_notes), secrets_schema_of(after))
+        has_own_notes = metadata_of(after) != classes_and_secrets
+        if not has_own_notes:
+            inherited = _surviving_notes(decode(before), decode(after), notes_in(before))
+            after = after.rstrip() + metadata_for(inherited | class_notes)
     return with_secrets_schema(after, secrets_schema)
 
 
@@ -67,9 +66,11 @@ def zones_in(value: Any, notes: Notes) -> dict[str, str]:
     """Map the text of each time in JSON data to the name of its time zone, where the notes have one."""
     if isinstance(value, str):
         return {value: notes["zone"]} if "zone" in notes else {}
-    parts = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
+    if not notes or not isinstance(value, dict | list):
+        return {}
+    parts = value.items() if isinstance(value, dict) else enumerate(value)
     zone_by_text: dict[str, str] = {}
-    for position, (key, part) in enumerate(parts if notes else ()):
+    for position, (key, part) in enumerate(parts):
         zone_by_text |= zones_in(part, notes.get("fields", {}).get(key) or _notes_at(notes, "items", position))
     return zone_by_text
 
@@ -124,13 +125,16 @@ def _surviving_mapping_notes(before: dict[str, Any], after: dict[str, Any], note
 
 def _surviving_item_notes(before: list[Any], after: list[Any], notes: Notes) -> list[Notes]:
     """Return the surviving notes for each item of an edited list."""
-    return [
-        {}
-        if old_index is None
-        else _surviving_notes(before[old_index], after[new_index], _notes_at(notes, "items", old_index))
-        for old_index, new_index in paired_items(before, after)
-        if new_index is not None
-    ]
+    item_notes: list[Notes] = []
+    for old_index, new_index in paired_items(before, after):
+        if new_index is None:
+            continue  # The item was removed.
+        if old_index is None:
+            item_notes.append({})
+        else:
+            old_notes = _notes_at(notes, "items", old_index)
+            item_notes.append(_surviving_notes(before[old_index], after[new_index], old_notes))
+    return item_notes
 
 
 def _without_empty(notes: Notes) -> Notes:

@@ -130,19 +130,17 @@ def describe_difference(first: Any, second: Any) -> str | None:
 
         return pandas_arrow.describe_difference(first, second)
     if name == "numpy.ndarray":
-        is_same = (first.dtype, first.shape) == (second.dtype, second.shape) and _cell_bytes(first) == _cell_bytes(
-            second
-        )
+        has_same_form = (first.dtype, first.shape) == (second.dtype, second.shape)
+        is_same = has_same_form and _cell_bytes(first) == _cell_bytes(second)
     elif name.startswith("polars."):
-        first_frame, second_frame = (
-            (first.to_frame(), second.to_frame()) if name == "polars.Series" else (first, second)
-        )
-        is_same = first_frame.schema == second_frame.schema and first_frame.equals(second_frame)
-    else:
+        if name == "polars.Series":
+            first, second = first.to_frame(), second.to_frame()
+        is_same = first.schema == second.schema and first.equals(second)
+    elif name == "pyarrow.Table":
         # Arrow's `equals` is false for tables with NaN, so their serialized forms are compared too.
-        is_same = first is second or (
-            name == "pyarrow.Table" and (first.equals(second) or to_data_url(first) == to_data_url(second))
-        )
+        is_same = first is second or first.equals(second) or to_data_url(first) == to_data_url(second)
+    else:
+        is_same = first is second
     return None if is_same else "its values or dtypes differ"
 
 

@@ -53,14 +53,17 @@ def write(value: Any) -> bytes:
     """
     import pandas as pd
 
-    index, layout = value, dict[str, Any]()
+    index = value
+    layout: dict[str, Any] = {}
     columns: list[tuple[str, Any]] = []
     if isinstance(value, pd.DataFrame):
         columns = [(f"column {label!r}", column) for label, column in value.items()]
-        index, layout["labels"] = value.index, _write_nested(value.columns)
+        index = value.index
+        layout["labels"] = _write_nested(value.columns)
     elif isinstance(value, pd.Series):
         columns = [("the series", value)]
-        index, layout["name"] = value.index, write_cell(value.name)
+        index = value.index
+        layout["name"] = write_cell(value.name)
     if attrs := getattr(value, "attrs", None):
         try:
             layout["attrs"] = write_cell(attrs)
@@ -145,7 +148,10 @@ def read(class_name: str, data: bytes) -> Any:
     ]
     labels = _read_nested(layout["labels"]) if class_name == "pandas.DataFrame" else None
     # A series has one data column, and an index has none. The remaining columns are the levels of the index.
-    data_column_count = int(class_name == "pandas.Series") if labels is None else len(labels)
+    if labels is not None:
+        data_column_count = len(labels)
+    else:
+        data_column_count = 1 if class_name == "pandas.Series" else 0
     index = _read_index(pd, columns[data_column_count:], layout["index"])
     if class_name == "pandas.Index":
         return index
@@ -155,7 +161,8 @@ def read(class_name: str, data: bytes) -> Any:
     else:
         value = pd.DataFrame(dict(enumerate(columns[:data_column_count])), index=pd.RangeIndex(len(index)), copy=True)
         value.columns = labels
-    value.index, value.attrs = index, read_cell(layout["attrs"]) if "attrs" in layout else {}
+    value.index = index
+    value.attrs = read_cell(layout["attrs"]) if "attrs" in layout else {}
     return value
 
 

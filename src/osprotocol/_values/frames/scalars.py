@@ -6,6 +6,9 @@ type metadata says how to restore it. Stored values have these notes:
     numpy    [dtype], or [dtype, text] for NaN and the infinities, whose JSON is null
     pandas   [class name, nanoseconds, unit] for a Timestamp or Timedelta; [class name] for NaT and NA
 
+A dtype's ``kind`` is one of numpy's letters: b boolean, i and u integer, f float, c complex, m timedelta, M datetime, S
+bytes and U string.
+
 Both libraries are optional, and are imported only to restore a scalar.
 """
 
@@ -76,8 +79,9 @@ def restore_numpy(value: Any, note: list[str]) -> Any:
         ValueError: the note's dtype is not that of a scalar.
     """
     dtype_name, *non_finite = note
-    if non_finite:
-        value = float(non_finite[0]) if value is None or value != value else value
+    # The JSON is null, which a declared type may already have turned into NaN. Only NaN is unequal to itself.
+    if non_finite and (value is None or value != value):
+        value = float(non_finite[0])
     try:
         import numpy as np
     except ImportError:
@@ -155,7 +159,9 @@ def _convert_to_numpy(cls: type, value: Any) -> Any:
         return None
     if cls in (np.generic, np.number, np.integer, np.signedinteger, np.unsignedinteger, np.inexact, np.floating):
         scalar = np.array(value)[()]  # the class is abstract, so the note supplies the exact dtype later
-        return np.uint64(value) if cls is np.unsignedinteger else scalar if isinstance(scalar, cls) else None
+        if cls is np.unsignedinteger:
+            return np.uint64(value)
+        return scalar if isinstance(scalar, cls) else None
     # A bare number has no unit, so nanoseconds stand in until `restore_numpy` applies the note.
     scalar = cls(value, "ns") if cls is np.timedelta64 and type(value) is int else cls(value)
     return None if scalar.dtype.kind in "biu" and scalar != value else scalar

@@ -4,8 +4,11 @@ The digest of a step's arguments must survive an upgrade of pandas, although ver
 data: in the dtype of strings, the marker of a missing value, or the unit of times. `content.py` uses this form when
 `is_portable` is set, and otherwise that of `array_content.py`, which release 0.2.0 used.
 
-Each function returns a list of parts for `Content` to read. A part may itself be an array, such as a frame's index,
-which then comes back here. Journals have digests of these lists, so their form must not change.
+Each function returns a list of parts for `ContentReader` to read. A part may itself be an array, such as a frame's
+index, which then comes back here. Journals have digests of these lists, so their form must not change.
+
+A dtype's ``kind`` is one of numpy's letters: b boolean, i and u integer, f float, m timedelta, M datetime, O object,
+and T and U string.
 """
 
 from __future__ import annotations
@@ -54,7 +57,6 @@ def zone_name_of(tzinfo: Any) -> str:
 def _numpy_parts(array: Any) -> list[Any] | None:
     if hasattr(array, "mask"):
         return None
-    # The dtype kinds are: m timedelta, M datetime, O object, T and U string.
     if array.dtype.kind in "mM":
         return [list(array.shape), time_digests(array)]
     if array.dtype.kind not in "OTU":
@@ -84,7 +86,8 @@ def _column_parts(column: Any) -> list[Any]:
     if isinstance(column.dtype, pandas.CategoricalDtype):
         return [column.cat.ordered, column.cat.categories, _column_parts(column.cat.codes)]
     is_missing = column.isna().to_numpy(bool)
-    missing_digest, present = digest(is_missing.tobytes()), column[~is_missing] if is_missing.any() else column
+    missing_digest = digest(is_missing.tobytes())
+    present = column[~is_missing] if is_missing.any() else column
     # Infer a native dtype, so that the same values look alike whether they are held as objects, by Arrow or by numpy.
     if present.dtype == object or (isinstance(present.dtype, pandas.ArrowDtype) and present.dtype.kind in "mM"):
         is_mixed = pandas.api.types.infer_dtype(present) == "mixed-integer-float"  # inference would round integers
@@ -104,7 +107,7 @@ def _column_parts(column: Any) -> list[Any]:
 
 
 def _polars_parts(value: Any) -> list[Any]:
-    if hasattr(value, "get_columns"):
+    if hasattr(value, "get_columns"):  # a frame
         return list(value.get_columns())
     if unit := getattr(value.dtype, "time_unit", None):
         zone = getattr(value.dtype, "time_zone", "duration")
@@ -116,7 +119,7 @@ def _polars_parts(value: Any) -> list[Any]:
 
 
 def _arrow_parts(value: Any) -> list[Any]:
-    if hasattr(value, "column_names"):
+    if hasattr(value, "column_names"):  # a table or a batch
         return [value.column_names, *value.columns]
     if isinstance(value.type, (sys.modules["pyarrow"].TimestampType, sys.modules["pyarrow"].DurationType)):
         return [
@@ -131,4 +134,4 @@ def _arrow_parts(value: Any) -> list[Any]:
 def _to_nanoseconds(counts: list[int | None], unit: str) -> list[int | None]:
     """Convert counts of a time unit to nanoseconds. None stays None."""
     factor = 1_000 ** ("ns", "us", "ms", "s").index(unit)
-    return [count and count * factor for count in counts]
+    return [None if count is None else count * factor for count in counts]

@@ -28,6 +28,7 @@ def _numpy_parts(array: Any) -> tuple[str, list[Any]]:
     if array.dtype.names:  # a structured array has arbitrary padding between its fields
         parts = [array[name] for name in array.dtype.names]
     elif hasattr(array, "mask") or array.dtype.hasobject or array.dtype.kind == "T":
+        # The bytes of masked cells, objects and variable-width strings ("T") do not show their values.
         parts = [array.tolist()]
     elif array.dtype.char in "gG":  # long doubles have arbitrary padding too
         parts = [array.astype(str).tolist()]
@@ -59,7 +60,7 @@ def _column_values(column: Any) -> Any:
 
 
 def _polars_parts(value: Any) -> tuple[str, list[Any]]:
-    if hasattr(value, "get_columns"):
+    if hasattr(value, "get_columns"):  # a frame
         return "", value.get_columns()
     if value.dtype.is_temporal():  # Python's types have no nanoseconds
         return "", [value.name, str(value.dtype), value.to_physical().to_list()]
@@ -67,7 +68,7 @@ def _polars_parts(value: Any) -> tuple[str, list[Any]]:
 
 
 def _arrow_parts(value: Any) -> tuple[str, list[Any]]:
-    if hasattr(value, "column_names"):
+    if hasattr(value, "column_names"):  # a table or a batch
         return "", [value.column_names, *value.columns]
     return str(value.type), [value.to_pylist()]
 
@@ -97,7 +98,8 @@ def copy_of(array: Any, copy_cell: Callable[[Any], Any]) -> Any:
                 # Assigning a boxed cell to a slice keeps numpy from unpacking a cell that is a list.
                 copy.flat[index : index + 1] = _object_array([copy_cell(cell)])
         return copy
-    pandas, copy = sys.modules["pandas"], array.copy()
+    pandas = sys.modules["pandas"]
+    copy = array.copy()
     if isinstance(array, pandas.DataFrame):
         for index, dtype in enumerate(array.dtypes):
             if dtype == "object":

@@ -7,6 +7,8 @@ into separate digests. Journals have all of these digests, so the output for a g
 `inspection/kinds.py` sorts values into kinds. An *atom* is immutable and has no parts, such as a date. A *record* has
 named fields, such as a model or dataclass. A *live* value is not data: an iterator, a callable or any other object,
 such as a client.
+
+`bulk_content.py` reads long containers faster, and must change together with this module.
 """
 
 from __future__ import annotations
@@ -178,7 +180,8 @@ class ContentReader:
                     name += "+"
                 content[name] = child if type(child) in SCALARS else self.read(child, (path, name))
         if content:
-            (self.types if self._record_depth else self.keys).append((path, repr(sorted(content))))
+            facts = self.types if self._record_depth else self.keys
+            facts.append((path, repr(sorted(content))))
         return content
 
     def _read_key(self, key: Any, path: Path) -> str:
@@ -235,13 +238,12 @@ class ContentReader:
             return repr(atom)  # the repr of a file includes the digest of its content
         if self.is_portable and (portable := _portable_text(atom, library)) is not None:
             self.has_legacy_digest = True
-            self.types[-1] = (path, type(atom).__name__)
+            self.types[-1] = (path, type(atom).__name__)  # replaces the description from above
             return portable
         if library == "pandas":
             return str(atom)  # keeps the nanoseconds, which JSON would drop
         if library == "numpy":
-            number = atom.item() if atom.shape == () and hasattr(atom, "item") and atom.dtype.kind in "biufU" else None
-            return number if number is not None and type(number) in SCALARS else str(atom)
+            return _numpy_content(atom)
         self.has_secret |= hasattr(atom, "get_secret_value")
         try:
             return from_json(to_json(atom))
@@ -259,6 +261,15 @@ _READER_BY_KIND = {
     "buffer": ContentReader._read_buffer,
     "array": ContentReader._read_array,
 }
+
+
+def _numpy_content(atom: Any) -> Any:
+    """Return a numpy boolean, integer, float or string as Python's own; any other scalar, or a dtype, as its text."""
+    if atom.shape == () and hasattr(atom, "item") and atom.dtype.kind in "biufU":
+        plain = atom.item()
+        if plain is not None and type(plain) in SCALARS:
+            return plain
+    return str(atom)
 
 
 def _portable_text(atom: Any, library: str) -> str | None:

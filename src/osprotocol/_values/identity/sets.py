@@ -5,6 +5,9 @@ themselves, so `with_sorted_sets` hands them *stand-ins*: instances of set subcl
 
 Releases up to 0.3.0 did not sort. To recognize the runs that they started, `call_without_sorting` and `ReorderedJson`
 reproduce the JSON that those releases would have written.
+
+`inspection/kinds.py` defines the *kinds* of values, such as "record" (a model, a dataclass or the like) and "atom"
+(immutable, without parts).
 """
 
 from __future__ import annotations
@@ -37,9 +40,14 @@ def in_order(items: Iterable[T]) -> Iterable[T]:
 
 def _sort_key(member: Any) -> tuple[Any, ...]:
     """Return a sort key for members of mixed classes: numbers, strings, tuples, and then others by content."""
-    if isinstance(member, int | float | str):
-        return isinstance(member, str), member
-    return (2, *map(_sort_key, member)) if isinstance(member, tuple) else (3, canonical(member), type(member).__name__)
+    # The key begins with the rank of the member's group, so that only members of one group are compared further.
+    if isinstance(member, int | float):
+        return 0, member
+    if isinstance(member, str):
+        return 1, member
+    if isinstance(member, tuple):
+        return 2, *map(_sort_key, member)
+    return 3, canonical(member), type(member).__name__
 
 
 class _SortedSetMixin:
@@ -62,7 +70,8 @@ class _SortedSetMixin:
         return iter(self.members if plain == self.original else in_order(plain))
 
     def __repr__(self) -> str:
-        return ("{%s}" if isinstance(self, set) else "frozenset({%s})") % ", ".join(map(repr, self))
+        template = "{%s}" if isinstance(self, set) else "frozenset({%s})"
+        return template % ", ".join(map(repr, self))
 
 
 _STAND_IN_CLASSES: Final[dict[type, Any]] = {cls: type(cls.__name__, (_SortedSetMixin, cls), {}) for cls in SETS}
@@ -96,7 +105,8 @@ def _stand_in(value: Any, visit: Callable[[Any], Any], in_records: bool) -> Any:
     """Return the stand-in for a set, or a copy of a container or record with `visit` applied to each part."""
     cls = type(value)
     is_record = in_records and kind_of(value) == "record"
-    if not (is_record or (cls in SETS and value) or isinstance(value, tuple | list | deque | dict)):
+    is_container = (cls in SETS and value) or isinstance(value, tuple | list | deque | dict)
+    if not (is_record or is_container):
         return value
     if cls is list and not in_records and {"record"} == set(map(kind_of_class, set(map(type, value)))):
         return value  # a shortcut that avoids visiting each record
@@ -108,8 +118,9 @@ def _stand_in(value: Any, visit: Callable[[Any], Any], in_records: bool) -> Any:
         replacement.members, replacement.original = list(parts.values()), value
         return replacement
     replacement = copy(value)
+    set_part = set_field if is_record else cls.__setitem__
     for key, part in parts.items():
-        (set_field if is_record else cls.__setitem__)(replacement, key, part)
+        set_part(replacement, key, part)
     return replacement
 
 
@@ -143,11 +154,14 @@ def with_unsorted_json(data: bytes, dump: Callable[[Any], tuple[bytes, Any]], va
         dump: the `Codec.dump` that wrote `data`. It is called again with sorting turned off.
         value: the input.
     """
-    # `dump` calls this function again, and the first test ends that recursion.
-    if _is_sorting.get() and (former := call_without_sorting(dump, value)[0]) != data:
-        data = ReorderedJson(data)
-        data.unsorted_json = former
-    return data
+    if not _is_sorting.get():
+        return data  # This is the call from the second `dump` below.
+    unsorted_json, _ = call_without_sorting(dump, value)
+    if unsorted_json == data:
+        return data
+    reordered = ReorderedJson(data)
+    reordered.unsorted_json = unsorted_json
+    return reordered
 
 
 def unsorted_json_of(data: bytes) -> bytes:

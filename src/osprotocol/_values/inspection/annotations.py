@@ -87,9 +87,9 @@ class Annotations:
         is_function = isinstance(function, FunctionType)
         self._raw: dict[str, Any] = _raw_annotations(function) if is_function else {}
         self._globals: dict[str, Any] = function.__globals__ if is_function else {}
-        self._owner: str = (
-            function.__qualname__.rpartition(".")[0].rpartition("<locals>")[2].lstrip(".") if is_function else ""
-        )
+        # "make.<locals>.Order.total" has the owner "Order".
+        qualified_owner = function.__qualname__.rpartition(".")[0] if is_function else ""
+        self._owner: str = qualified_owner.rpartition("<locals>")[2].lstrip(".")
         self._locals: dict[str, Any] = {
             type_param.__name__: type_param for type_param in getattr(function, "__type_params__", ())
         }
@@ -162,11 +162,12 @@ def type_checking_names_in(annotation: Any) -> dict[str, Any]:
     while pending:
         part = pending.pop()
         pending += [*get_args(part), *filter(None, [get_origin(part)])]
-        for cls in part.__mro__ if isinstance(part, type) else ():
+        if not isinstance(part, type):
+            continue
+        for cls in part.__mro__:
             namespace = getattr(sys.modules.get(cls.__module__), "__dict__", {})
-            field_annotations = (
-                () if cls in seen or cls.__module__.startswith("pydantic.") else _raw_annotations(cls).values()
-            )
+            is_skipped = cls in seen or cls.__module__.startswith("pydantic.")
+            field_annotations = () if is_skipped else _raw_annotations(cls).values()
             seen.add(cls)
             for name in _words_in(field_annotations):
                 if name not in namespace and name not in value_by_name and not hasattr(builtins, name):

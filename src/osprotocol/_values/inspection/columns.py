@@ -126,7 +126,9 @@ class DictTable:
     __slots__ = ("dicts", "has_text_keys", "keys", "names", "sizes")
 
     def __init__(self, dicts: list[dict[Any, Any]], *, of_records: bool = False) -> None:
-        self.dicts, self.sizes, self.keys = dicts, list(map(len, dicts)), flatten(dicts)
+        self.dicts = dicts
+        self.sizes = list(map(len, dicts))
+        self.keys = flatten(dicts)
         first_keys, count = list(dicts[0]), len(dicts)
         self.has_text_keys = of_records or {str}.issuperset(map(type, self.keys))
         is_uniform = count >= MIN_BULK_ITEMS and self.sizes.count(len(first_keys)) == count and self.has_text_keys
@@ -152,11 +154,9 @@ def field_table(cls: Any, records: list[Any]) -> DictTable:
             something other than its declared and extra fields.
     """
     if issubclass(cls, BaseModel):
-        table = (
-            None
-            if have_private_attributes(records)
-            else _table_of_instance_dicts(records, list(cls.__pydantic_fields__))
-        )
+        if have_private_attributes(records):
+            raise NotColumnarError
+        table = _table_of_instance_dicts(records, list(cls.__pydantic_fields__))
         if table is None:
             raise NotColumnarError
         if any(extras := list(map(EXTRA_OF, records))):

@@ -6,6 +6,10 @@ fields, such as a dataclass.
 
 Inspecting a value never consumes or changes it. It never imports a library either, because a value can only come from a
 library that is already loaded.
+
+A new class only needs an entry in `_BASES_BY_KIND` or `_LIBRARY_CLASSES`, but its kind decides its digest and its
+stored form. A new kind also needs a case wherever code dispatches on kinds, above all in `identity/content.py`,
+`identity/copies.py`, `serialization/roundtrip.py`, `state/shallow_copies.py` and `tagged/data.py`.
 """
 
 from __future__ import annotations
@@ -148,9 +152,8 @@ def fields_of(record: Any) -> dict[str, Any]:
     cls = type(record)
     if isinstance(record, BaseModel):
         attributes = record.__dict__
-        return {name: attributes[name] for name in cls.model_fields if name in attributes} | (
-            record.__pydantic_extra__ or {}
-        )
+        declared = {name: attributes[name] for name in cls.model_fields if name in attributes}
+        return declared | (record.__pydantic_extra__ or {})
     names = _field_names(cls)  # type: ignore[arg-type]
     if names is None:
         return dict(vars(record))

@@ -2,7 +2,8 @@
 
 A step that reads from an iterator changes it for the next reader. A second try of the step would then get fewer items,
 and a replay, which skips the step, would leave the iterator unread. The runtime uses this module to find such
-arguments, and to rewind them between tries where that is possible (see its `single_use.py`).
+arguments, and to rewind them between tries where that is possible (see its `single_use.py`). `kinds.py`
+says which classes count as iterators.
 """
 
 from __future__ import annotations
@@ -52,7 +53,9 @@ def sources_of(iterator: Any) -> list[Any]:
     source_by_id, pending = {id(iterator): iterator}, [iterator]
     while pending and len(source_by_id) < _MAX_SOURCES:
         source = pending.pop()
-        for referent in () if isinstance(source, IOBase) else gc.get_referents(source):
+        if isinstance(source, IOBase):
+            continue
+        for referent in gc.get_referents(source):
             # Look one level deeper into closure cells and short tuples; zip, for example, keeps its sources in a tuple.
             is_holder = type(referent) is CellType or (type(referent) is tuple and len(referent) < _MAX_SOURCES)
             for candidate in gc.get_referents(referent) if is_holder else (referent,):
@@ -87,9 +90,11 @@ def _content_or_size(stream: Any) -> Any:
 
     This is the content of an in-memory stream, the size of any other writable stream, and None for a read-only one.
     """
-    content = in_memory_content(stream)
-    if content is not None or not stream.writable():
-        return content and content[0]
+    if (content_and_position := in_memory_content(stream)) is not None:
+        content, _ = content_and_position
+        return content
+    if not stream.writable():
+        return None
     position = stream.tell()
     size = stream.seek(0, SEEK_END)
     stream.seek(position)
@@ -124,5 +129,7 @@ def _progress(iterator: Any) -> Any:
         # These wrappers reveal their sources only as the arguments that pickle would rebuild them from.
         source_progress = [_progress(source) for source in iterator.__reduce__()[1] if kind_of(source) == "iterator"]
         return None if None in source_progress else source_progress
-    remaining = length_hint(iterator, -1) if type(iterator).__module__ == "builtins" else -1
+    if type(iterator).__module__ != "builtins":
+        return None
+    remaining = length_hint(iterator, -1)  # -1 if the iterator does not know
     return None if remaining < 0 else remaining

@@ -3,7 +3,7 @@
 Stored values and arguments are first scanned for the classes in them, because a value that has only JSON's own classes
 can skip most checks. That scan must be fast for large values, so it handles all parts at one depth together, with the
 helpers of `columns.py`. A *part* is an item or key of a container, or a field of a record such as a model or a
-dataclass.
+dataclass; `kinds.py` defines these kinds.
 """
 
 from __future__ import annotations
@@ -62,13 +62,8 @@ def levels_of(value: Any) -> Iterator[tuple[list[Any], set[type]]]:
             ids = set(map(object_id, group))
             # Drop the containers that occur twice on this level, or were expanded on an earlier one.
             if len(ids) < len(group) or not seen.isdisjoint(ids):
-                group = list(
-                    {
-                        part_id: part
-                        for part_id, part in zip(map(object_id, group), group, strict=True)
-                        if part_id not in seen
-                    }.values()
-                )
+                container_by_id = dict(zip(map(object_id, group), group, strict=True))
+                group = [container for address, container in container_by_id.items() if address not in seen]
             seen |= ids
             exhaust(map(next_level.extend, _part_groups(cls, group)))
         level = next_level

@@ -66,7 +66,9 @@ def unwrap(schema: Any, root: Any, references: tuple[str, ...] = ()) -> Unwrappe
     types becomes an ``anyOf``. The `references` that led to the enclosing schemas are not followed again, so that
     walking a recursive type ends.
     """
-    current, is_nullable = schema if isinstance(schema, Mapping) else {}, False
+    current = schema if isinstance(schema, Mapping) else {}
+    is_nullable = False
+    # Each round removes one keyword, and treats what it stands for as the members of a union.
     for _ in range(limits.JSON_DEPTH):
         list_keywords = (
             candidate for candidate in ("type", *_COMBINING_KEYWORDS) if isinstance(current.get(candidate), list)
@@ -78,9 +80,11 @@ def unwrap(schema: Any, root: Any, references: tuple[str, ...] = ()) -> Unwrappe
         members = current.pop(keyword)
         if keyword == "$ref":
             target = None if members in references else resolve_reference(members, root)
-            references, members = (*references, members), [target]
+            references = (*references, members)
+            members = [target]
         elif keyword == "type":
-            keyword, members = "anyOf", [{"type": name} for name in members]
+            keyword = "anyOf"
+            members = [{"type": name} for name in members]
         variants = [member for member in members if types_of(member) != {"null"}]
         is_nullable |= len(variants) < len(members)
         if len(variants) != 1:
@@ -125,17 +129,18 @@ def expand_branches(schemas: Sequence[Any], root: Schema) -> list[Schema]:
 
     Anything that is not a mapping, such as the schema ``False``, is left out. The search stops at `_MAX_BRANCHES`.
     """
-    branch_by_id, pending = dict[int, Schema](), list(schemas)
+    branch_by_id: dict[int, Schema] = {}
+    pending = list(schemas)
     while pending and len(branch_by_id) < _MAX_BRANCHES:
-        if isinstance(schema := pending.pop(), Mapping) and id(schema) not in branch_by_id:
-            branch_by_id[id(schema)] = schema
-            pending += [
-                member
-                for keyword in _COMBINING_KEYWORDS
-                if isinstance(schema.get(keyword), list)
-                for member in schema[keyword]
-            ]
-            pending += [resolve_reference(schema["$ref"], root)] if "$ref" in schema else []
+        schema = pending.pop()
+        if not isinstance(schema, Mapping) or id(schema) in branch_by_id:
+            continue
+        branch_by_id[id(schema)] = schema
+        for keyword in _COMBINING_KEYWORDS:
+            if isinstance(schema.get(keyword), list):
+                pending += schema[keyword]
+        if "$ref" in schema:
+            pending.append(resolve_reference(schema["$ref"], root))
     return list(branch_by_id.values())
 
 
@@ -162,6 +167,7 @@ def child_branches(parents: Sequence[Schema], key: object, root: Schema) -> list
                 "additionalProperties", allows_anything or (properties is None and "object" in types_of(parent))
             )
             children.append(properties.get(name, fallback) if isinstance(properties, Mapping) else fallback)
+    # A fallback can be a boolean schema: True allows any value, and `expand_branches` drops False.
     return expand_branches([{} if child is True else child for child in children], root)
 
 

@@ -32,8 +32,11 @@ def to_text(value: bytes) -> str:
         return value.decode()
     # Two cases need a data URL: bytes that are not UTF-8, and text that starts like a data URL and would be decoded by
     # mistake.
-    text = value.decode() if is_utf8(value) else _DATA_URL_PREFIX
-    return _DATA_URL_PREFIX + b64encode(value).decode() if text.startswith(_DATA_URL_PREFIX) else text
+    if is_utf8(value):
+        text = value.decode()
+        if not text.startswith(_DATA_URL_PREFIX):
+            return text
+    return _DATA_URL_PREFIX + b64encode(value).decode()
 
 
 def from_text(value: Any) -> Any:

@@ -4,6 +4,9 @@ This is the fast path of `RoundTrip` in `roundtrip.py`, and must produce the sam
 that loading has to restore (`restoration.py` lists them). A *column* is a list of values with the same role, such as
 one field of all rows, which can be compared with a few calls into C. Only the case in which nothing is lost is handled
 here. Anything else raises `NotColumnarError`, and `RoundTrip` then compares item by item.
+
+`inspection/kinds.py` defines the *kinds* of values, such as "record" (a model, a dataclass or the like) and "atom"
+(immutable, without parts).
 """
 
 from __future__ import annotations
@@ -92,14 +95,15 @@ class ColumnComparer:
         if cls is dict:
             return self._compare_tables(DictTable(values), DictTable(loaded), depth)
         table = columns.field_table(cls, values)
-        is_dataclass = cls.__dictoffset__ and not issubclass(cls, BaseModel)
-        if is_dataclass and not set(table.dicts[0]).issuperset(flatten(map(columns.DICT_OF, values))):
+        is_dataclass_with_dict = cls.__dictoffset__ and not issubclass(cls, BaseModel)
+        if is_dataclass_with_dict and not set(table.dicts[0]).issuperset(flatten(map(columns.DICT_OF, values))):
             raise NotColumnarError  # An attribute that is not a field may be lost.
         notes = self._compare_tables(table, columns.field_table(cls, loaded), depth)
         if issubclass(cls, BaseModel):
             # Where a model's set of explicitly set fields comes back different, record the original one.
             fields_sets = list(map(FIELDS_SET_OF, values))
-            for index in compress(range(len(fields_sets)), map(ne, fields_sets, map(FIELDS_SET_OF, loaded))):
+            differs = map(ne, fields_sets, map(FIELDS_SET_OF, loaded))
+            for index in compress(range(len(fields_sets)), differs):
                 notes[index] = {**(notes[index] or {}), "set": sorted(fields_sets[index])}
         return notes
 
@@ -131,7 +135,8 @@ class ColumnComparer:
         for (keys, values), (_, loaded) in zip(table.columns(), loaded_table.columns(), strict=True):
             column_notes = self.compare(values, loaded, depth)
             if any(column_notes):
-                rows = zip(table.align_with_column(list(range(len(notes)))), keys, column_notes, strict=True)
+                row_indexes = table.align_with_column(list(range(len(notes))))
+                rows = zip(row_indexes, keys, column_notes, strict=True)
                 for row_index, key, note in compress(rows, column_notes):
                     notes[row_index] = notes[row_index] or {"fields": {}}
                     notes[row_index]["fields"][key] = note

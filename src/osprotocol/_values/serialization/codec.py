@@ -7,6 +7,9 @@ A difference that leaves the value usable is reported as a *loss*. Any other is 
 *Plain* data consists only of JSON's own classes (`JSON_CLASSES`), and skips most checks. An *undeclared* value has the
 type `Any`. The *provenance* is the note that records which classes were written, so that a union reads back the same
 ones. The `classes` that methods pass around are all the classes in a value before validation.
+
+`dump` has three stages: `_validate_for_writing`, `_write_and_check`, which tries each `_WriteStrategy` until the value
+comes back, and `_with_metadata`. `restoration.py` lists the notes, and `inspection/kinds.py` the kinds of values.
 """
 
 from __future__ import annotations
@@ -193,8 +196,10 @@ class Codec(Generic[T]):
         is_input: bool = False,
         is_step_result: bool = False,
     ) -> None:
-        self.annotation, self.what = annotation, what
-        self.is_checked, self.has_classes, self.has_optional_keys = annotation is Any, False, False
+        self.annotation = annotation
+        self.what = what
+        self.is_checked = annotation is Any
+        self.has_classes = self.has_optional_keys = False
         self._is_lossless = is_lossless or annotation in LOSSLESS_TYPES or annotation is bytes
         # These are paths from the root of the value. The empty path stands for the whole value.
         self._undeclared_paths = [()] if annotation is Any else [(name,) for name in undeclared]
@@ -202,6 +207,7 @@ class Codec(Generic[T]):
         self._is_input = is_input
         self._is_step_result = is_step_result
         self._runs_user_code = False
+        """Whether validating or writing plain data may call the user's code. False until the type is compiled."""
 
     def prepare(self) -> CompiledType:
         """Return the compiled type, compiling it on the first call. All names in the annotation must exist by then.
@@ -214,8 +220,9 @@ class Codec(Generic[T]):
             if compiled.v1_class is not None:
                 raise WorkflowDefinitionError(self.what, v1_problem(compiled.v1_class))
             self._compiled = compiled
-            self.has_classes, self.has_optional_keys = self._compiled.has_classes, self._compiled.has_optional_keys
-            self._runs_user_code = self._compiled.has_serializers or not self._compiled.is_simple_if_plain
+            self.has_classes = compiled.has_classes
+            self.has_optional_keys = compiled.has_optional_keys
+            self._runs_user_code = compiled.has_serializers or not compiled.is_simple_if_plain
         return self._compiled
 
     def _compile(self) -> CompiledType:
@@ -298,13 +305,8 @@ class Codec(Generic[T]):
                 value = from_json(data)
             except ValueError as error:
                 raise InvalidValueError(self.what, (("$", f"is not JSON: {error}"),)) from None
-        # The provenance matters only if the type has a union in which one class could be taken for another.
-        elif (
-            notes
-            and PROVENANCE in notes
-            and ((members := self.prepare().declared_classes).competing_classes or members.ambiguous_pairs)
-        ):
-            value = self._with_restore_errors(self.read_with_provenance, data, notes)[0]
+        elif notes and PROVENANCE in notes and self._may_confuse_classes():
+            value, _ = self._with_restore_errors(self.read_with_provenance, data, notes)
         else:
             compiled = self._compiled or self.prepare()
             validator = compiled.exact_validator if notes and "exact" in notes else compiled.usual_validator
@@ -315,6 +317,11 @@ class Codec(Generic[T]):
                     error, partial(from_json, data), partial(_validate_as_json, validator)
                 ) from None
         return self._with_restore_errors(restore, value, notes) if notes else value  # type: ignore[no-any-return]
+
+    def _may_confuse_classes(self) -> bool:
+        """Return whether the type has a union in which one class could be taken for another without the provenance."""
+        declared = self.prepare().declared_classes
+        return bool(declared.competing_classes or declared.ambiguous_pairs)
 
     def read_with_provenance(self, data: bytes | str, notes: Notes) -> tuple[Any, bool]:
         """Read JSON so that each union gets the class that the provenance in `notes` names.
@@ -357,8 +364,8 @@ class Codec(Generic[T]):
         """
         if self._is_lossless or (self.annotation is Any and type(value) in LOSSLESS_TYPES):
             return self._dump_lossless(value)
-        # `drain` has already validated a `_PreparedValue` value.
-        valid, classes = value if type(value) is _PreparedValue else self._validate_for_writing(value, None)
+        # `drain` has already validated a `_PreparedValue`.
+        valid, classes = value if type(value) is _PreparedValue else self._validate_for_writing(value, budget=None)
         checked = self._write_and_check(valid, classes)
         secrets_schema = self._compiled.secrets_schema if self._compiled else None
         if checked.is_stable and not secrets_schema:  # Most values are plain data, with no notes and no losses.
@@ -367,7 +374,7 @@ class Codec(Generic[T]):
         losses = checked.losses + checked.changes
         if losses and report is not None:
             report(self.what, losses)
-        if self._is_input and self._may_have_former_order(classes):
+        if self._is_input and self._can_write_unsorted(classes):
             # Releases up to 0.3.0 did not sort sets. Attach that JSON too, since a stored run or digest may have it.
             data = with_unsorted_json(data, self.dump, value)
         return StableDump((data, checked.loaded)) if checked.is_stable else (data, checked.loaded)
@@ -429,7 +436,7 @@ class Codec(Generic[T]):
             raise LimitExceededError(self.what, len(data), "VALUE_BYTES", limits.VALUE_BYTES)
         return data
 
-    def _may_have_former_order(self, classes: set[type]) -> bool:
+    def _can_write_unsorted(self, classes: set[type]) -> bool:
         """Return whether a value has sets, and can be written a second time without sorting them."""
         has_sets = classes & SETS or (self._compiled and self._compiled.has_sets)
         return bool(has_sets) and not any(map(is_lazy, classes - {range}))  # An iterator cannot be read a second time.
@@ -441,11 +448,12 @@ class Codec(Generic[T]):
         """
         classes = {type(value)} if type(value) in SCALARS else classes_in(value)
         if not classes <= JSON_CLASSES and any(map(is_lazy_text, classes)):
-            classes = classes_in(value := with_plain_text(value, self.what))
+            value = with_plain_text(value, self.what)
+            classes = classes_in(value)
         is_plain = classes <= JSON_CLASSES
         if self.annotation is Any:
             if not is_plain:
-                self._check_undeclared(value, "$", 0)
+                self._check_undeclared(value, "$", depth=0)
             return value, classes
         has_lazy = (self._compiled or self.prepare()).has_iterables or (not is_plain and any(map(is_lazy, classes)))
         # Validation may turn a set into a list, whose order would differ between processes. So validate stand-ins for
@@ -459,7 +467,9 @@ class Codec(Generic[T]):
         if may_list_sets:  # A stand-in may have survived validation. Turn it back into an ordinary set.
             valid = replace_parts(valid, is_stand_in, lambda part, path: part.copy(), self.what)
         # Validation turns subclasses such as Counter into plain dicts, so give them their classes back.
-        return valid if is_plain or classes.isdisjoint(DICT_SUBCLASSES) else with_dict_classes(valid, value), classes
+        if not is_plain and not classes.isdisjoint(DICT_SUBCLASSES):
+            valid = with_dict_classes(valid, value)
+        return valid, classes
 
     def drain(self, value: Any) -> Any:
         """Read the iterators in a step's result wherever the type asks for their items. Pass the result to `dump`.
@@ -470,13 +480,16 @@ class Codec(Generic[T]):
         Raises:
             Exception: whatever an iterator raises, or the validation in `dump` would.
         """
-        if self._is_lossless or self.annotation is Any or type(value) is _PreparedValue:
-            return value if type(value) is _PreparedValue else with_plain_text(value, self.what)
+        if type(value) is _PreparedValue:
+            return value
+        if self._is_lossless or self.annotation is Any:
+            return with_plain_text(value, self.what)
         budget = IteratorBudget(self.what, "VALUE_BYTES")
         is_iterator = type(value) not in (dict, list) and is_single_use(value) and isinstance(value, Iterable)
         if is_iterator and (get_origin(self.annotation) or self.annotation) in (list, tuple, set, frozenset):
             return self.drain(budget.drain(value))
         try:
+            # This is a faster way to write `_PreparedValue(*...)`.
             value = tuple.__new__(_PreparedValue, self._validate_for_writing(value, budget))
         except InvalidValueError:
             if budget.error is None:
@@ -532,11 +545,11 @@ class Codec(Generic[T]):
         loaded, provenance = self._read_back(value, data, strategy)
         if self._is_equality_enough(value, classes) and is_equal(value, loaded):
             is_stable = strategy is _USUAL_STRATEGY and classes <= JSON_CLASSES and not self._runs_user_code
-            return _CheckedJson(data, loaded, {}, [], [], is_stable)
+            return _CheckedJson(data, loaded, {}, [], [], is_stable)  # no notes, losses or changes
         if self.annotation is Any and classes <= JSON_CLASSES:
             # `_validate_for_writing` skips this check for plain data. Run it now, to explain why the value came back
             # unequal.
-            self._check_undeclared(value, "$", 0)
+            self._check_undeclared(value, "$", depth=0)
         checked = self._compare(value, loaded, data, strategy)
         if provenance is not None:
             checked.notes.update(provenance.as_notes())
@@ -609,25 +622,21 @@ class Codec(Generic[T]):
 
         A class's keys are included only if its JSON may not show them, because fields are omitted or added.
         """
-        members, layout = self.prepare().declared_classes, layout_of(self._with_sets_sorted(value))
-        layout_text, irregular = (
-            repr(layout),
-            members.keys_by_class if strategy.exclude_unset else members.irregular_classes,
-        )
+        declared = self.prepare().declared_classes
+        layout = layout_of(self._with_sets_sorted(value))
+        irregular = declared.keys_by_class if strategy.exclude_unset else declared.irregular_classes
         # Include only the classes that occur in this value. Searching the layout's repr saves walking it.
-        keys_by_class = {name: members.keys_by_class[name] for name in irregular if f"'{name}'" in layout_text}
-        return Provenance(
-            layout,
-            members.checksum,
-            [name for name in members.competing_classes if f"'{name}'" in layout_text],
-            False,
-            keys_by_class,
-        )
+        layout_text = repr(layout)
+        keys_by_class = {name: declared.keys_by_class[name] for name in irregular if f"'{name}'" in layout_text}
+        competing_classes = [name for name in declared.competing_classes if f"'{name}'" in layout_text]
+        # `_read_back` finds out whether the layout is needed.
+        return Provenance(layout, declared.checksum, competing_classes, is_needed=False, keys_by_class=keys_by_class)
 
     def _explain_unreadable(self, value: Any, error: Exception) -> tuple[str, str]:
         """Return the path and the message that explain why a value's JSON could not be read back."""
         path, reason = problems_of(error)[0] if isinstance(error, ValidationError) else ("$", repr(error))
-        if any(path.endswith(f".{name}") for _, name in (self._compiled.excluded_fields if self._compiled else ())):
+        excluded_fields = self._compiled.excluded_fields if self._compiled else ()
+        if any(path.endswith(f".{name}") for _, name in excluded_fields):
             return path, "is excluded from JSON, but is required; remove exclude from it, or give it a default"
         if "NaTType" in map(scalars.name_of, classes_in(value)):
             reason += "; NaT is stored as null, so declare it as 'datetime | None'"

@@ -34,6 +34,7 @@ from osprotocol._values.serialization.core_schemas import (
 from osprotocol._values.serialization.provenance import (
     ITEMS_LABEL,
     KEYS_LABEL,
+    NO_LABEL,
     ORDER_LABEL,
     Provenance,
     count_classes,
@@ -43,8 +44,6 @@ from osprotocol.errors import InvalidValueError
 
 CLASS_TAG: Final = "$osprotocol class"
 """The key that names the class of a JSON object while it is being read. It is never stored."""
-_NO_LABEL: Final = -1
-"""In a layout's `ORDER_LABEL` entry, the index for a part that holds no records."""
 _READING_KEYS: Final = [key for key in INNER_SCHEMA_KEYS if key != "serialization"]
 """The keys under which a node holds the nodes that are used for reading."""
 _RECORD_NODES: Final = ("model", "dataclass")
@@ -184,7 +183,7 @@ class DeclaredClasses:
         # The parts on the next level, grouped as the layout groups them: by label and field. Items have no field.
         inner_parts_by_key = defaultdict[tuple[str, str], list[_JsonPart]](list)
         for (data, nodes), label_index in zip(parts, order, strict=True):
-            if label_index == _NO_LABEL:
+            if label_index == NO_LABEL:
                 continue
             label = labels[label_index]
             choices = list(self._choices(nodes))

@@ -49,9 +49,9 @@ def with_secrets_marked(text: str, value: Any, schema: Schema | None = None) -> 
         value: the original value, whose classes may declare secrets.
         schema: the JSON Schema of the value's declared type, which may declare further ones.
     """
-    return with_secrets_schema(
-        text, _schema_of_masks(mask_secrets(value, mask_declared_secrets(from_json(text), schema)))
-    )
+    # Mask a copy of the data, first by the declared type and then by the classes. The mark says where the masks are.
+    masked = mask_secrets(value, mask_declared_secrets(from_json(text), schema))
+    return with_secrets_schema(text, _schema_of_masks(masked))
 
 
 def mask_secrets(value: Any, data: Any) -> Any:
@@ -70,6 +70,7 @@ def mask_secrets(value: Any, data: Any) -> Any:
         return [mask_secrets(parts.get(index), item) for index, item in enumerate(data)]
     if kind_of(value) == "mapping":  # JSON has turned the keys into strings, so also match them by position.
         parts = dict(zip(data, parts.values(), strict=False)) | parts
+    # A model may have written a field under its alias.
     for name, field in getattr(cls, "__pydantic_fields__", {}).items():
         parts.setdefault(field.serialization_alias, parts.get(name))
     return {key: mask_secrets(parts.get(key), field_data) for key, field_data in data.items()}
@@ -83,11 +84,13 @@ def _schema_of_masks(*values: Any) -> Schema:
     if MASK in values:
         return ALL_SECRET
     parts_by_key = dict[str, list[Any]]()
-    for key, part in (pair for value in values if isinstance(value, dict) for pair in value.items()):
-        parts_by_key.setdefault(key, []).append(part)
+    for value in values:
+        if isinstance(value, dict):
+            for key, part in value.items():
+                parts_by_key.setdefault(key, []).append(part)
     fields = {key: inner for key, parts in parts_by_key.items() if (inner := _schema_of_masks(*parts))}
     items = [item for value in values if isinstance(value, list) for item in value]
-    schema = {"properties": fields, "items": items and _schema_of_masks(*items)}
+    schema = {"properties": fields, "items": _schema_of_masks(*items) if items else {}}
     if len(fields) > _MAX_MARKED_KEYS:
         shared_schema = _schema_of_masks(*(part for key in fields for part in parts_by_key[key]))
         schema |= {"properties": {}, "additionalProperties": shared_schema}

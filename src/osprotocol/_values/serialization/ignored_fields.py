@@ -44,7 +44,8 @@ def ignored_fields(codec: Codec[Any], data: bytes, value: Any) -> dict[str, Any]
     The candidates are the keys that disappear when the value is written again. Each is then probed, because an alias or
     a validator may read it under another name. All items of a list share one path, such as ``$.items[].price``.
     """
-    stored, metadata = without_metadata(data), metadata_for(provenance_of(data).as_notes())
+    stored = without_metadata(data)
+    metadata = metadata_for(provenance_of(data).as_notes())
     try:
         # Writing `value` would consume its iterators, so in that case a fresh copy is loaded.
         rewritten = _rewrite(codec, stored) if codec.prepare().has_iterables else codec.write(value)
@@ -52,7 +53,8 @@ def ignored_fields(codec: Codec[Any], data: bytes, value: Any) -> dict[str, Any]
         return {}  # A validator has produced something that JSON cannot hold, so there is nothing to compare.
     if rewritten == stored:
         return {}
-    tree, location_by_path = from_json(stored), dict[str, _FieldLocation]()
+    tree = from_json(stored)
+    location_by_path: dict[str, _FieldLocation] = {}
     for path, location in _missing_keys(tree, from_json(rewritten), "$"):
         # Among the items of a list, prefer one in which the field is not null.
         if path not in location_by_path or location_by_path[path].parent[location.key] is None:
@@ -101,10 +103,10 @@ def renamed_fields(
     with suppress(OSProtocolError):
         if not compiled.has_iterables and from_json(codec.write(value)) == tree:
             return
-    members = compiled.declared_classes
-    for path, record, stored in _distinct_records(members, value, tree):
-        old_class = _old_class(members, short_class_name(type(record)), stored, provenance, is_received=is_received)
-        rename = _possible_rename(path, record, members.fields_by_class[type(record)], stored, old_class)
+    declared = compiled.declared_classes
+    for path, record, stored in _distinct_records(declared, value, tree):
+        old_class = _old_class(declared, short_class_name(type(record)), stored, provenance, is_received=is_received)
+        rename = _possible_rename(path, record, declared.fields_by_class[type(record)], stored, old_class)
         if not rename.keys_by_defaulted_field:
             continue
         extras = getattr(record, "__pydantic_extra__", None) or ()
@@ -122,7 +124,7 @@ class _OldClass(NamedTuple):
 
 
 def _old_class(
-    members: DeclaredClasses, name: str, stored: dict[str, Any], provenance: Provenance, *, is_received: bool
+    declared: DeclaredClasses, name: str, stored: dict[str, Any], provenance: Provenance, *, is_received: bool
 ) -> _OldClass:
     """Return the keys that the class called `name` had when the JSON object `stored` was written."""
     # The checksum is empty if no declared type wrote or received the value.
@@ -133,7 +135,7 @@ def _old_class(
         # The provenance omits the keys of a class whose JSON has exactly one key for each field.
         return _OldClass(set(stored), is_proven=has_type)
     # The class may have been renamed too.
-    removed = provenance.keys_by_class.keys() - members.keys_by_class.keys()
+    removed = provenance.keys_by_class.keys() - declared.keys_by_class.keys()
     if keys := {key for old_name in removed for key in provenance.keys_by_class[old_name]}:
         return _OldClass(keys, is_proven=has_type)
     return _OldClass(set(stored), is_proven=False)
@@ -157,11 +159,11 @@ def _possible_rename(
     return SuspectedRename(path, short_class_name(type(record)), lost, defaulted, old_class.is_proven)
 
 
-def _distinct_records(members: DeclaredClasses, value: Any, tree: Any) -> Iterator[tuple[str, Any, dict[str, Any]]]:
+def _distinct_records(declared: DeclaredClasses, value: Any, tree: Any) -> Iterator[tuple[str, Any, dict[str, Any]]]:
     """Yield the models and dataclasses from `_records`, but only the first with the same class, keys and nulls."""
     seen = set()
-    for path, record, stored in _records(members, value, tree, "$"):
-        if type(record) not in members.fields_by_class:
+    for path, record, stored in _records(declared, value, tree, "$"):
+        if type(record) not in declared.fields_by_class:
             continue
         shape = type(record), tuple(stored), tuple(part is None for part in stored.values())
         if shape not in seen:
@@ -175,40 +177,37 @@ def renamed_keys(codec: Codec[Any], data: str | bytes, value: Any) -> Iterator[S
     A dict is suspect if it has lost a stored key with a non-null value, and lacks an optional key. Dicts do not know
     their TypedDict, so the closest fit among those of the type is assumed. No such rename is proven.
     """
-    members = codec.prepare().declared_classes
-    for path, record, stored in _records(members, value, from_json(data), "$"):
+    declared = codec.prepare().declared_classes
+    for path, record, stored in _records(declared, value, from_json(data), "$"):
         if isinstance(record, dict) and len(record) < len(stored):
             lost = [key for key, stored_value in stored.items() if key not in record and stored_value is not None]
-            absent_key_sets = (keys - record.keys() for keys in members.typed_dicts if keys >= record.keys())
+            absent_key_sets = (keys - record.keys() for keys in declared.typed_dicts if keys >= record.keys())
             if lost and (absent := min(absent_key_sets, key=len, default=None)):
                 yield SuspectedRename(
                     path, "its TypedDict", lost, {key: [key] for key in sorted(absent)}, is_proven=False
                 )
 
 
-def _records(members: DeclaredClasses, value: Any, data: Any, path: str) -> Iterator[tuple[str, Any, dict[str, Any]]]:
+def _records(declared: DeclaredClasses, value: Any, data: Any, path: str) -> Iterator[tuple[str, Any, dict[str, Any]]]:
     """Yield each model, dataclass and dict in a value, as (path, instance, JSON object that it was read from)."""
     if isinstance(value, RootModel):
-        yield from _records(members, value.root, data, path)
-    elif isinstance(data, dict) and type(value) in members.fields_by_class:
+        yield from _records(declared, value.root, data, path)
+    elif isinstance(data, dict) and type(value) in declared.fields_by_class:
         yield path, value, data
-        for name, field in members.fields_by_class[type(value)].items():
-            yield from _records(
-                members,
-                getattr(value, name, None),
-                next(filter(None, map(data.get, field.keys)), None),
-                f"{path}.{name}",
-            )
+        for name, field in declared.fields_by_class[type(value)].items():
+            # The field may be stored under any of its keys. Empty data holds no records.
+            field_data = next(filter(None, map(data.get, field.keys)), None)
+            yield from _records(declared, getattr(value, name, None), field_data, f"{path}.{name}")
     elif isinstance(data, dict | list):
         if isinstance(value, dict) and isinstance(data, dict):
             yield path, value, data
         # Match parts by position where the key does not match, since JSON turns keys into strings.
         in_order = chain(data.values() if isinstance(data, dict) else data, repeat(None))
         for (key, part), by_position in zip(parts_of(value), in_order, strict=False):
-            stored, path_suffix = (
-                (data.get(key, by_position), f".{key}") if isinstance(data, dict) else (by_position, "[]")
-            )
-            yield from _records(members, part, stored, path + path_suffix)
+            if isinstance(data, dict):
+                yield from _records(declared, part, data.get(key, by_position), f"{path}.{key}")
+            else:
+                yield from _records(declared, part, by_position, f"{path}[]")
 
 
 def _missing_keys(stored: Any, rewritten: Any, path: str) -> Iterator[tuple[str, _FieldLocation]]:
@@ -237,7 +236,8 @@ def _is_read(codec: Codec[Any], tree: Any, parent: dict[str, Any], key: str, met
         key: the key to probe.
         metadata: the type metadata to append, so that unions read the same classes as before.
     """
-    original, value = to_json(tree) + metadata.encode(), parent[key]
+    original = to_json(tree) + metadata.encode()
+    value = parent[key]
     parent[key] = _PROBE
     probed = to_json(tree) + metadata.encode()
     parent[key] = value

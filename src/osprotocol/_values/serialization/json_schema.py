@@ -37,6 +37,8 @@ def json_schema(schema: Node, *, with_extensions: bool) -> dict[str, Any]:
 class _SchemaGenerator(GenerateJsonSchema):
     """pydantic's generator, extended for arrays, numpy and pandas scalars, namespaces and attrs classes.
 
+    Each public method overrides a hook of pydantic's. A node of the type ``some-type`` goes to `some_type_schema`.
+
     Args:
         with_extensions: whether to add our own keywords.
         is_lenient: whether a part that has no JSON Schema accepts any value, instead of raising an error.
@@ -46,7 +48,8 @@ class _SchemaGenerator(GenerateJsonSchema):
 
     def __init__(self, with_extensions: bool, *, is_lenient: bool) -> None:
         super().__init__()
-        self._with_names, self._is_lenient = with_extensions, is_lenient
+        self._with_extensions = with_extensions
+        self._is_lenient = is_lenient
 
     def handle_invalid_for_json_schema(self, schema: Any, error_info: str) -> JsonSchemaValue:
         return {} if self._is_lenient else super().handle_invalid_for_json_schema(schema, error_info)
@@ -66,48 +69,53 @@ class _SchemaGenerator(GenerateJsonSchema):
     def generate_inner(self, schema: Any) -> JsonSchemaValue:
         """Generate the schema of any node, with `CONVERTED` if it accepts input that the schema does not describe."""
         generated = super().generate_inner(schema)
-        return (
-            generated | {CONVERTED: True} if self._with_names and self._accepts_undescribed_input(schema) else generated
-        )
+        if self._with_extensions and self._accepts_undescribed_input(schema):
+            return generated | {CONVERTED: True}
+        return generated
 
     def _accepts_undescribed_input(self, node: Node) -> bool:
         """Return whether a node may accept input that its JSON Schema would reject, as a ``before`` validator may.
 
         A wrong True only makes checks against the schema less strict. A wrong False makes them reject valid input.
         """
-        kind = node.get("type")
-        if kind in ("function-before", "function-wrap", "function-plain"):
+        node_type = node.get("type")
+        if node_type in ("function-before", "function-wrap", "function-plain"):
             module = str(getattr(node["function"]["function"], "__module__", ""))
             # The validators of pydantic's own types and of our documents match their schemas. Those from
             # pydantic.functional_validators are the exception.
             is_described = module.startswith("pydantic.") or module == "osprotocol.documents"
             return not is_described or module == "pydantic.functional_validators"
-        if kind == "str":
+        if node_type == "str":
             config = self._config
             # Whitespace is stripped before the length and the pattern are checked.
             strips = node.get("strip_whitespace", config.str_strip_whitespace)
             has_rules = bool(node.keys() & {"max_length", "pattern"} or config.str_max_length)
             return bool((strips and has_rules) or node.get("coerce_numbers_to_str", config.coerce_numbers_to_str))
-        if kind == "enum":
+        if node_type == "enum":
             # A custom _missing_ accepts further values, and a Flag accepts combinations of its members.
             return bool(node["cls"]._missing_.__module__ != "enum" or issubclass(node["cls"], Flag))
-        if kind == "is-instance":  # numpy and pandas scalars also read null, as NaN or NaT.
+        if node_type == "is-instance":  # numpy and pandas scalars also read null, as NaN or NaT.
             return isinstance(node["cls"], type) and scalars.name_of(node["cls"]) is not None
-        if kind in ("model-fields", "typed-dict", "dataclass-args"):
+        if node_type in ("model-fields", "typed-dict", "dataclass-args"):
             fields = node["fields"].values() if isinstance(node["fields"], dict) else node["fields"]
             # An AliasPath reads a field from a nested object, which the schema does not show.
             return any(len(path) > 1 for field in fields for path in alias_paths(field.get("validation_alias", "")))
-        is_unvalidated = kind == "any" and "pydantic_js_annotation_functions" in node.get("metadata", {})
+        # This is how `SkipValidation` looks: it accepts anything, but has the JSON Schema of the declared type.
+        is_unvalidated = node_type == "any" and "pydantic_js_annotation_functions" in node.get("metadata", {})
         return (
-            is_unvalidated or kind in ("call", "named-tuple") or bool(node.get("custom_init") or node.get("on_error"))
+            is_unvalidated
+            or node_type in ("call", "named-tuple")
+            or bool(node.get("custom_init") or node.get("on_error"))
         )
 
     def decimal_schema(self, schema: Any) -> JsonSchemaValue:
         """Add `DECIMAL`, with the limits on digits, because the schema otherwise looks like that of ``float | str``."""
         generated = super().decimal_schema(schema)
+        if not self._with_extensions:
+            return generated
         digits = {"maxDigits": schema.get("max_digits"), "decimalPlaces": schema.get("decimal_places")}
         limits = {name: limit for name, limit in digits.items() if limit is not None}
-        for variant in generated.get("anyOf", ()) if self._with_names else ():
+        for variant in generated.get("anyOf", ()):
             if variant.get("type") == "number":
                 variant[DECIMAL] = limits
         return generated
@@ -115,9 +123,13 @@ class _SchemaGenerator(GenerateJsonSchema):
     def union_schema(self, schema: Any) -> JsonSchemaValue:
         """Remove `DECIMAL` from a union with a non-numeric member, where a string need not be a number."""
         generated = super().union_schema(schema)
-        kinds = {(choice[0] if isinstance(choice, tuple) else choice).get("type") for choice in schema["choices"]}
-        for variant in generated.get("anyOf", ()) if kinds - {"decimal", "int", "float", "bool", "none"} else ():
-            variant.pop(DECIMAL, None)
+        # A member is a node, or a pair of a node and its label.
+        member_types = {
+            (choice[0] if isinstance(choice, tuple) else choice).get("type") for choice in schema["choices"]
+        }
+        if member_types - {"decimal", "int", "float", "bool", "none"}:
+            for variant in generated.get("anyOf", ()):
+                variant.pop(DECIMAL, None)
         return generated
 
     def default_schema(self, schema: Any) -> JsonSchemaValue:
@@ -127,9 +139,8 @@ class _SchemaGenerator(GenerateJsonSchema):
         return super().default_schema(schema)
 
     def model_fields_schema(self, schema: Any) -> JsonSchemaValue:
-        return self._with_other_names(super().model_fields_schema(schema), schema["fields"]) | self._computed_extension(
-            schema
-        )
+        generated = super().model_fields_schema(schema)
+        return self._with_other_names(generated, schema["fields"]) | self._computed_extension(schema)
 
     def typed_dict_schema(self, schema: Any) -> JsonSchemaValue:
         return self._with_other_names(super().typed_dict_schema(schema), schema["fields"])
@@ -140,14 +151,19 @@ class _SchemaGenerator(GenerateJsonSchema):
 
     def _computed_extension(self, node: Node) -> JsonSchemaValue:
         """Return the extension `COMPUTED`, with the names and aliases of a record's computed fields, or nothing."""
-        fields = node.get("computed_fields") or () if self._with_names else ()
+        if not self._with_extensions:
+            return {}
+        fields = node.get("computed_fields") or ()
         names = {name for field in fields for name in (field["property_name"], field.get("alias")) if name}
         return {COMPUTED: sorted(names)} if names else {}
 
     def _with_other_names(self, generated: JsonSchemaValue, fields: dict[str, Node]) -> JsonSchemaValue:
         """Add the extension `OTHER_NAMES`, which maps each other accepted key of a field to its key in the schema."""
-        properties, property_by_other_name = generated.get("properties", {}), dict[str, str]()
-        for name, field in fields.items() if self._with_names else ():
+        if not self._with_extensions:
+            return generated
+        properties = generated.get("properties", {})
+        property_by_other_name: dict[str, str] = {}
+        for name, field in fields.items():
             alias = field.get("validation_alias", name)
             aliases = [path[0] for path in alias_paths(alias) if len(path) == 1]
             keys = [*aliases, name, field.get("serialization_alias", name)]

@@ -13,6 +13,9 @@ it mixes classes. The keys of a layout, called *labels*, are:
     ?     only in a mixed column: for each value, the index of its label in this layout, or -1 if it has none
 
 For example, ``[Cat(), Dog(), Cat()]`` has the layout ``{"*": {"Cat": {}, "Dog": {}, "?": [0, 1, 0]}}``.
+
+`declared_classes.py` and `edits/class_tree.py` walk layouts, and must visit the values in the order of this module.
+`inspection/kinds.py` says which classes are records and containers.
 """
 
 from __future__ import annotations
@@ -38,6 +41,8 @@ Layout: TypeAlias = dict[str, Any]
 KEYS_LABEL: Final = "."
 ITEMS_LABEL: Final = "*"
 ORDER_LABEL: Final = "?"
+NO_LABEL: Final = -1
+"""Under `ORDER_LABEL`, the index for a value that holds no records."""
 _MAX_KEYS: Final = 32
 """The size up to which an outermost dict is described key by key."""
 
@@ -72,9 +77,10 @@ class Provenance(NamedTuple):
 
     def as_notes(self) -> Notes:
         """Return the provenance as an entry of the type metadata; an empty dict if it describes no classes."""
-        has_classes = self.layout or self.count_by_class
-        # The slice ends at the last field that is not empty.
-        return {PROVENANCE: self[: max(compress(range(len(self)), self)) + 1]} if has_classes else {}
+        if not (self.layout or self.count_by_class):
+            return {}
+        last_non_empty = max(compress(range(len(self)), self))
+        return {PROVENANCE: self[: last_non_empty + 1]}
 
 
 def provenance_of(text: str | bytes) -> Provenance:
@@ -94,9 +100,11 @@ def digest_form(data: bytes) -> bytes:
     therefore removed, except for a layout that decides which class is read.
     """
     notes = notes_in(data) if metadata_of(data) else {}
-    if notes.pop(SECRETS, None) is None and PROVENANCE not in notes:
+    secrets_schema = notes.pop(SECRETS, None)
+    if secrets_schema is None and PROVENANCE not in notes:
         return data
-    if (provenance := Provenance(*notes.pop(PROVENANCE, ()))).is_needed:
+    provenance = Provenance(*notes.pop(PROVENANCE, ()))
+    if provenance.is_needed:
         notes |= Provenance(provenance.layout, is_needed=True).as_notes()
     return data.rstrip() + metadata_for(notes).encode()
 
@@ -166,7 +174,7 @@ def _layout(values: list[Any], ancestors: frozenset[int]) -> Layout:
             layout[ITEMS_LABEL] = inner
     if layout and len(distinct_labels) > 1:
         index_by_label = {label: index for index, label in enumerate(layout)}
-        layout[ORDER_LABEL] = list(map(index_by_label.get, labels, repeat(-1)))
+        layout[ORDER_LABEL] = list(map(index_by_label.get, labels, repeat(NO_LABEL)))
     return layout
 
 

@@ -3,6 +3,9 @@
 The value belongs to the user's code, so every container or record on the way to a replaced part is copied.
 `replace_parts` is the general tool. The functions after it handle Django's lazy strings, pandas' time classes, and the
 subclasses of dict that validation turns into plain dicts.
+
+`inspection/kinds.py` defines the *kinds* of values, such as "record" (a model, a dataclass or the like) and "atom"
+(immutable, without parts).
 """
 
 from __future__ import annotations
@@ -58,11 +61,11 @@ def replace_parts(
         if type(part) in SCALARS or not any(map(should_replace, classes_in(part))):
             return part
         parts = [(key, child) for key, child in parts_of(part) if (type(part), key) not in skipped]
-        changed = {
-            key: replaced
-            for key, child in parts
-            if (replaced := visit(child, path_to(path, key), depth + 1)) is not child
-        }
+        changed = {}
+        for key, child in parts:
+            replaced = visit(child, path_to(path, key), depth + 1)
+            if replaced is not child:
+                changed[key] = replaced
         return with_parts(part, changed) if changed else part
 
     return visit(value, "$", 0)
@@ -105,11 +108,9 @@ def with_plain_times(value: Any, classes: Collection[type], what: str) -> Any:
 
     `classes` are all the classes in the value.
     """
-    return (
-        replace_parts(value, _is_unwritable_time, _plain_time, what)
-        if any(map(_is_unwritable_time, classes))
-        else value
-    )
+    if not any(map(_is_unwritable_time, classes)):
+        return value
+    return replace_parts(value, _is_unwritable_time, _plain_time, what)
 
 
 def _is_unwritable_time(cls: type) -> bool:

@@ -40,7 +40,7 @@ class TaskResultCodec(Codec[Any]):
         try:
             return super().dump(value, report)
         except (InvalidValueError, LimitExceededError) as error:
-            # Its work has not been done yet, so dropping it would hide a bug.
+            # The work of a coroutine or generator has not been done yet, so dropping it would hide a bug.
             if isinstance(value, Coroutine | Generator):
                 raise
             if self._is_wanted:

@@ -3,6 +3,9 @@
 pydantic's error says neither where the offending part is nor what to do about it. After a write has failed,
 `explain_write_error` searches the value for that part, and builds an error with its path, such as
 ``$.items[2].client``.
+
+`inspection/kinds.py` defines the kinds of values. Only arrays, callables and objects of unknown classes are suspects,
+and ranges and slices.
 """
 
 from __future__ import annotations

@@ -40,11 +40,12 @@ class ListCache:
 
     def convert(self, items: list[Any]) -> list[Any]:
         """Return a result for each item. An item that was replaced or changed in place is converted again."""
-        items, previous_items = list(items), self._previous_items
+        items = list(items)
         # Only whole blocks of leading items that were already in the previous version are worth caching. The final
         # False marks the end if all of them match.
-        matches = [*map(is_, items, previous_items), False]
-        cacheable_count = matches.index(False) // _BLOCK_ITEMS * _BLOCK_ITEMS
+        matches = [*map(is_, items, self._previous_items), False]
+        common_count = matches.index(False)
+        cacheable_count = common_count - common_count % _BLOCK_ITEMS
         blocks, results = {}, []
         for start in range(0, cacheable_count, _BLOCK_ITEMS):
             block = self._current_block(start, items[start : start + _BLOCK_ITEMS])

@@ -7,6 +7,10 @@ Holders are matched by identity, so a difference names the very object that has 
 Snapshots are taken often, so `Snapshot.retake` reuses the copies of unchanged holders. It can do that for *plain*
 copies: those of built-in containers, models and dataclasses that hold only data. They are grouped in *sections*, each
 of which is checked at once.
+
+The *parts* of a holder are its items and attributes other than JSON scalars. `inspection/kinds.py` defines the *kinds*
+of values, such as "record" (a model, a dataclass or the like) and "atom" (immutable, without parts). `patches.py`
+stores the differences.
 """
 
 from __future__ import annotations
@@ -161,11 +165,9 @@ class Snapshot:
         self, root_copy: ShallowCopy, covered_parts: tuple[Any, ...], copy_part: Callable[[Any], ShallowCopy | None]
     ) -> None:
         """Add the root's copy, and then breadth-first a copy of everything in it, reusing the inherited copies."""
-        copies, inherited_copies, root_address = (
-            self.copies,
-            _copies_in(self._inherited_sections),
-            object_id(root_copy.holder),
-        )
+        copies = self.copies
+        inherited_copies = _copies_in(self._inherited_sections)
+        root_address = object_id(root_copy.holder)
         self._add(root_address, root_copy)
         # If the root begins with the same parts as before, everything inherited is still reachable. It is then adopted
         # without a traversal, and only the new parts are visited.
@@ -179,7 +181,8 @@ class Snapshot:
             self.size += sum(section.size for section in self._inherited_sections)
         pending = deque(root_copy.parts[len(covered_parts) :] if has_only_grown else root_copy.parts)
         while pending:
-            part_address = object_id(part := pending.popleft())
+            part = pending.popleft()
+            part_address = object_id(part)
             if part_address in copies:
                 self._has_cycle_to_root |= part_address == root_address
             elif copy := inherited_copies.get(part_address) or copy_part(part):
@@ -219,13 +222,11 @@ class Snapshot:
         """The plain copies, grouped into sections. The root is left out, because it is the most likely to change."""
         # Keep the full sections and regroup the rest, so that small sections do not accumulate.
         sections = [section for section in self._inherited_sections if len(section.copies) == _COPIES_PER_SECTION]
-        ungrouped = filterfalse(_copies_in(sections).__contains__, islice(self.copies, 1, None))
+        addresses_without_root = islice(self.copies, 1, None)
+        ungrouped = filterfalse(_copies_in(sections).__contains__, addresses_without_root)
         plain_addresses = (holder_address for holder_address in ungrouped if self.copies[holder_address].is_plain)
-        while copies := {
-            holder_address: self.copies[holder_address]
-            for holder_address in islice(plain_addresses, _COPIES_PER_SECTION)
-        }:
-            sections.append(_Section(copies))
+        while addresses := list(islice(plain_addresses, _COPIES_PER_SECTION)):
+            sections.append(_Section({address: self.copies[address] for address in addresses}))
         return sections
 
     def __contains__(self, value: Any) -> bool:
@@ -310,8 +311,7 @@ def _has_same_parts(before: Any, after: Any) -> bool:
     if len(before) != len(after):
         return False
     if isinstance(before, dict):
-        return _has_same_parts(list(before), list(after)) and _has_same_parts(
-            list(before.values()), list(after.values())
-        )
+        has_same_keys = _has_same_parts(list(before), list(after))
+        return has_same_keys and _has_same_parts(list(before.values()), list(after.values()))
     # The first test is a faster way to the usual result.
     return all(map(is_, before, after)) or all(map(is_same, before, after))

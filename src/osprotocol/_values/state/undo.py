@@ -130,7 +130,8 @@ def _reverted_values(current: dict[Any, Any], sides_by_key: dict[Any, _Sides]) -
     reverted = {}
     for key, sides in sides_by_key.items():
         value = current.get(key, ABSENT)
-        before, after = sides.get("before", ABSENT), sides.get("after", ABSENT)
+        before: Any = sides.get("before", ABSENT)
+        after: Any = sides.get("after", ABSENT)
         initial_count = 0 if before is ABSENT else before
         if _is_same_value(value, after):
             reverted[key] = before

@@ -219,7 +219,7 @@ def write_with_codec(value: Any, lost: list[str]) -> dict[str, Any]:
         raise UnstorableError(value) from None
     if type(restored) is not cls or canonical(restored) != canonical(value):
         raise UnstorableError(value)
-    # pydantic writes a secret such as a `SecretStr` as a mask, so the secret itself is compared too.
+    # `canonical` sees only the mask of a secret such as a `SecretStr`, so the secret itself is compared too.
     if hasattr(value, "get_secret_value") and restored != value:
         raise UnstorableError(value)
     # The form that digests cover has only the type metadata that reading the value needs.

@@ -30,6 +30,7 @@ class ExceptionWriter(TaggedWriter):
     """A `TaggedWriter` that also writes exceptions. The names of their unstorable parts are added to `lost`."""
 
     def _write_live_object(self, value: Any) -> Any:
+        """Override the hook for objects that are not data, to write an exception that can be rebuilt."""
         if not isinstance(value, BaseException):
             return super()._write_live_object(value)
         state = dump_exception(value, self.lost, self._depth)
@@ -60,9 +61,10 @@ class ExceptionReader(TaggedReader):
     """A `TaggedReader` that also reads exceptions."""
 
     def _read_live_object(self, cls: type, data: dict[str, Any]) -> Any:
-        return (
-            load_exception(cls, data["value"]) if issubclass(cls, Exception) else super()._read_live_object(cls, data)
-        )
+        """Override the hook for objects that are not data, to read an exception."""
+        if issubclass(cls, Exception):
+            return load_exception(cls, data["value"])
+        return super()._read_live_object(cls, data)
 
 
 def dump_exception(error: BaseException, lost: list[str], depth: int = 0) -> dict[str, Any]:
@@ -84,13 +86,16 @@ def dump_exception(error: BaseException, lost: list[str], depth: int = 0) -> dic
         data_by_name = {}
         for name, part in parts.items():
             try:
-                data = (writer := _PartWriter(depth + 1)).write(part)
-                if (size := len(encode(data))) > remaining_bytes:
+                writer = _PartWriter(depth + 1)
+                data = writer.write(part)
+                size = len(encode(data))
+                if size > remaining_bytes:
                     raise UnstorableError(part)
             except UnstorableError:
                 lost.append(name)
             else:
-                data_by_name[name], remaining_bytes = data, remaining_bytes - size
+                data_by_name[name] = data
+                remaining_bytes -= size
                 lost.extend(writer.lost)
         return data_by_name
 
@@ -141,7 +146,9 @@ def _message_of(error: BaseException | None) -> str | None:
 def _native_field_descriptors(cls: type) -> Iterator[tuple[str, Any]]:
     """Yield the name and descriptor of each native field of an exception class."""
     for base in cls.__mro__:
-        for name, member in vars(base).items() if base not in (BaseException, object) else ():
+        if base in (BaseException, object):
+            continue
+        for name, member in vars(base).items():
             is_field = isinstance(member, MemberDescriptorType | GetSetDescriptorType) and name[:2] != "__"
             if is_field and (base, name) not in _SKIPPED_NATIVE_FIELDS:
                 yield name, member
@@ -149,8 +156,10 @@ def _native_field_descriptors(cls: type) -> Iterator[tuple[str, Any]]:
 
 def native_fields(error: BaseException) -> dict[str, Any]:
     """Return the state that an exception keeps outside of `args` and its `__dict__`, for `set_exception_state`."""
+    if isinstance(error, BaseExceptionGroup):
+        return {}  # Its fields are read-only, and come from its arguments.
     fields = {}
-    for name, member in () if isinstance(error, BaseExceptionGroup) else _native_field_descriptors(type(error)):
+    for name, member in _native_field_descriptors(type(error)):
         with suppress(AttributeError):  # The field has no value.
             value = member.__get__(error)
             # Built-in exceptions report an unset field as None. Setting it to None could change their message.
@@ -190,7 +199,8 @@ def _validation_fields(error: ValidationError, lost: list[str], depth: int) -> d
 
 def _build_exception(cls: type[Any], state: dict[str, Any]) -> Any:
     """Create an exception of exactly this class from its stored state; None if it cannot be instantiated."""
-    args, fields = [ExceptionReader().read(argument) for argument in state["args"]], _read_parts(state["fields"])
+    args = [ExceptionReader().read(argument) for argument in state["args"]]
+    fields = _read_parts(state["fields"])
     error = _validation_error(cls, fields) if issubclass(cls, ValidationError) else allocate_exception(cls, args)
     if error is not None:
         set_exception_state(error, args, _read_parts(state["attributes"]), fields)
@@ -217,23 +227,18 @@ def _validation_error(cls: type[ValidationError], fields: dict[str, Any]) -> Val
         return None
     line_errors: list[Any] = []
     for stored_error in fields["errors"]:
-        details: Any = {
-            name: stored_error[name]
-            for name in ("type", "loc", "input", "ctx")
-            if name != "ctx" or stored_error.get(name)
-        }
+        details: Any = {name: stored_error[name] for name in ("type", "loc", "input")}
+        if stored_error.get("ctx"):
+            details["ctx"] = stored_error["ctx"]
         try:
             # pydantic derives the message from the type. If that fails or differs, a custom error has to carry the
             # message.
             is_builtin = cls.from_exception_data("", [details]).errors()[0]["msg"] == stored_error["msg"]
         except (KeyError, TypeError):
             is_builtin = False
-        line_errors.append(
-            details
-            if is_builtin
-            else details
-            | {"type": PydanticCustomError(stored_error["type"], stored_error["msg"], stored_error.get("ctx"))}
-        )
+        if not is_builtin:
+            details["type"] = PydanticCustomError(stored_error["type"], stored_error["msg"], stored_error.get("ctx"))
+        line_errors.append(details)
     return cls.from_exception_data(fields["title"], line_errors)
 
 

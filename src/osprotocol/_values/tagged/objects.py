@@ -21,6 +21,7 @@ class ObjectWriter(ExceptionWriter):
     """An `ExceptionWriter` that also writes instances of plain classes, attribute by attribute."""
 
     def _write_live_object(self, value: Any) -> Any:
+        """Override the hook for the kinds that are not data (`LIVE_KINDS` in `inspection/kinds.py`)."""
         # Exceptions count as native. They and httpx objects have their own forms, which the base classes write.
         if kind_of(value) != "object" or is_native(type(value)) or http_messages.dump_message(value) is not None:
             return super()._write_live_object(value)
