@@ -6,6 +6,9 @@ in the journal, and a replay would restore a stale token. So `shared_state.py` p
 
 Credentials are recognized by name: ``access_token`` is one, and ``page_token`` is not. A missed credential is recorded
 like other data. Data that is mistaken for a credential is not restored on replay, and the run's log warns of that.
+
+A `Difference` (`_values/state/snapshots.py`) is the change of one *holder*: a container or object inside the shared
+state. Its `part` says whether the holder's attributes or its items have changed.
 """
 
 from __future__ import annotations
@@ -16,7 +19,7 @@ from typing import Any
 
 from osprotocol._values.inspection.kinds import attributes_of, kind_of
 from osprotocol._values.state.shallow_copies import public_attributes
-from osprotocol._values.state.snapshots import Difference
+from osprotocol._values.state.snapshots import Difference, Node
 
 _CREDENTIAL_NAME = re.compile(
     r"(?i)(^_*|(access|api|auth|bearer|refresh)[_-]?)token$|(api[_-]?key|authorization|jwt|password|secret)$"
@@ -38,26 +41,49 @@ def without_renewals(differences: list[Difference], may_be_client: Callable[[Any
         differences: the changes between two snapshots. Those that need no filtering are returned as the same objects.
         may_be_client: returns whether an object may be an API client. Only credentials in such objects are filtered.
     """
-    # A location is the id of an object together with its changed part, "attributes" or "items". A client's own
-    # attributes are filtered one by one. The change of a container that holds its credential is omitted entirely.
-    client_locations, omitted_locations = set[tuple[int, str]](), set[tuple[int, str]]()
+    # A location is the id of a holder together with its changed part. A client's own attributes are filtered one by
+    # one. The change of a container that holds its credential is omitted entirely.
+    client_locations: set[tuple[int, str]] = set()
+    omitted_locations: set[tuple[int, str]] = set()
     for difference in differences:
-        # A credential is in an attribute of its client, or in something that the client holds, such as its headers. So
-        # the candidates are the changed object and its parent, in that order, but never the root.
-        client = next((node for node in difference.node.lineage[:0:-1][:2] if may_be_client(node.holder)), None)
-        if client is None or not isinstance(difference.after, dict):
+        client = _client_around(difference.node, may_be_client)
+        if client is None or not _changes_credential(difference):
             continue
-        for key in difference.keys:
-            if _has_credential(key, difference.after.get(key) or difference.before.get(key)):
-                is_client_attribute = client is difference.node and difference.part == "attributes"
-                client_locations.add((id(client.holder), "attributes"))
-                omitted_locations |= set() if is_client_attribute else {(id(difference.node.holder), difference.part)}
+        client_locations.add((id(client.holder), "attributes"))
+        is_client_attribute = client is difference.node and difference.part == "attributes"
+        if not is_client_attribute:
+            omitted_locations.add((id(difference.node.holder), difference.part))
+
     remaining = []
     for difference in differences:
-        if (location := (id(difference.node.holder), difference.part)) not in omitted_locations:
-            filtered = _without_credential_attributes(difference) if location in client_locations else difference
-            remaining += [filtered] if filtered is difference or filtered.keys else []
+        location = (id(difference.node.holder), difference.part)
+        if location in omitted_locations:
+            continue
+        if location not in client_locations:
+            remaining.append(difference)
+        elif (filtered := _without_credential_attributes(difference)).keys:
+            remaining.append(filtered)
     return remaining
+
+
+def _client_around(changed: Node, may_be_client: Callable[[Any], bool]) -> Node | None:
+    """Return the possible client that a changed holder is, or is directly inside; None if there is none.
+
+    A credential is in an attribute of its client, or in something that the client holds, such as its headers. The
+    shared object itself never counts as a client.
+    """
+    _root, *below_root = changed.lineage
+    for node in reversed(below_root[-2:]):  # the holder, and then its parent
+        if may_be_client(node.holder):
+            return node
+    return None
+
+
+def _changes_credential(difference: Difference) -> bool:
+    """Return whether a changed key or attribute has a credential, or had one before it was emptied or removed."""
+    if not isinstance(difference.after, dict):
+        return False  # The members of a list or a set have no names.
+    return any(_has_credential(key, difference.after.get(key) or difference.before.get(key)) for key in difference.keys)
 
 
 def _without_credential_attributes(change: Difference) -> Difference:
@@ -79,8 +105,17 @@ def _without_credential_attributes(change: Difference) -> Difference:
 
 def _has_credential(name: Any, value: Any) -> bool:
     """Return whether a named value is a credential, or is an object or dict that directly contains one."""
-    members = attributes_of(value) if kind_of(value) in ("object", "record") else value if type(value) is dict else {}
-    texts = ((str(key), member) for key, member in ((name, value), *members.items()) if type(member) in (str, bytes))
-    return any(
-        _CREDENTIAL_NAME.search(key) and (key != "token" or len(text) >= _MIN_TOKEN_CHARACTERS) for key, text in texts
-    )
+    if kind_of(value) in ("object", "record"):  # A record is an instance with declared fields, such as a dataclass.
+        members = attributes_of(value)
+    elif type(value) is dict:
+        members = value
+    else:
+        members = {}
+    named_values = ((name, value), *members.items())
+    return any(_is_credential(str(key), member) for key, member in named_values if type(member) in (str, bytes))
+
+
+def _is_credential(name: str, text: str | bytes) -> bool:
+    if name == "token":
+        return len(text) >= _MIN_TOKEN_CHARACTERS
+    return _CREDENTIAL_NAME.search(name) is not None

@@ -42,6 +42,9 @@ class Distance(NamedTuple):
     unclaimed: int  # how many records the code does not claim as they are
 
 
+_PERFECT_FIT = Distance(has_differences=False, unclaimed=0)
+
+
 class _Priority(NamedTuple):
     """The rank of a set of patches that is yet to be tried. The smallest is tried first."""
 
@@ -69,7 +72,7 @@ class _QuietClaim(Claim):
 class ReplayCheck(Attempt):
     """An attempt that only replays: it writes nothing, logs nothing, and unwinds where it would do something new.
 
-    Call `finish`, and then read the attributes.
+    Call `finish`, and then read the attributes. All other methods but `_check_ending` override those of `Attempt`.
 
     Attributes:
         differences: the mismatches between the code and the journal, in the order in which they were found.
@@ -147,12 +150,17 @@ class ReplayCheck(Attempt):
         if isinstance(error, ChapterEnded):
             error = None  # it continues in the next chapter
         ending = "it returned" if error is None else f"it raised {summary_of(error)}"
-        if self.cancellation.is_delivered or self.stop_if_unclaimed(ending) or (error and self.stop_before_failure()):
+        if self.cancellation.is_delivered:
+            return  # A cancelled run ends as cancelled, however its code ends.
+        # Each of these two calls notes a mismatch if it returns True.
+        if self.stop_if_unclaimed(ending):
             return
+        if error and self.stop_before_failure():
+            return
+        # An error that a rejection or a recorded failure has caused is no problem, because such a run fails with the
+        # old code as well.
         is_rejection = isinstance(error, ApprovalRejectedError)
         if error is not None and not is_rejection and not causes_of(error):
-            # An error that a recorded failure has caused is no problem, because such a run fails with the old code as
-            # well.
             self.problem = f"It would fail: {ending}"
 
 
@@ -182,21 +190,20 @@ class ReplayTrial(ReplayCheck):
         self.assumed = assumed
         await self.finish()
         disproved_edits = {
-            difference.edit[:2]
+            (difference.edit.old, difference.edit.new)
             for difference in self.differences
             if difference.edit and difference.key in self.matcher.wrongly_matched_positions
         }
         for index, difference in enumerate(self.differences):
-            if difference.edit is not None and difference.edit[:2] in disproved_edits:
+            if difference.edit is not None and (difference.edit.old, difference.edit.new) in disproved_edits:
                 self.differences[index] = difference._replace(accept=None, edit=None)
         return self
 
     @property
     def distance(self) -> Distance:
-        """How badly the code fits the journal. Smaller is better, and ``(False, 0)`` is a perfect fit.
+        """How badly the code fits the journal.
 
-        The first item is whether there is any mismatch. The second counts the mismatches and the records that were left
-        over, replaced or only loosely matched.
+        It counts the mismatches, and the records that were left over, replaced or only loosely matched.
         """
         unmatched_count = self.cursor.remaining + len(self.matcher.replaced)
         # A step that a crash may have interrupted is no evidence for or against a patch.
@@ -215,22 +222,28 @@ async def check_replay(worker: Host, workflow: Workflow[..., Any], state: RunSta
     tried: set[frozenset[str]] = set()
     # The priority of a set of patches is the distance of the trial that it extends, and then its size.
     priority_by_untried: dict[frozenset[str], _Priority] = {}
-    while any(best.distance) and len(tried) < _MAX_TRIALS:
+    while best.distance != _PERFECT_FIT and len(tried) < _MAX_TRIALS:
         # A set is extended only if it has led to a new outcome, and fits no worse than the best so far.
-        outcome = (
-            last.distance,
-            tuple((difference.text, difference.accept) for difference in last.differences),
-            *last.matcher.new_calls,
-        )
-        is_promising = last.distance <= best.distance and outcome not in seen_outcomes
+        outcome = _outcome_of(last)
+        if last.distance <= best.distance and outcome not in seen_outcomes:
+            # Among sets of equal priority, the first is tried first: the one with the patch that was declined last.
+            for name in reversed(last.cursor.declined_patches):
+                extended = last.assumed | {name}
+                if extended not in tried:
+                    priority_by_untried.setdefault(extended, _Priority(last.distance, len(extended)))
         seen_outcomes.add(outcome)
-        for assumed in (last.assumed | {name} for name in reversed(last.cursor.declined_patches) if is_promising):
-            if assumed not in tried:
-                priority_by_untried.setdefault(assumed, _Priority(last.distance, len(assumed)))
         if not priority_by_untried:
             break
-        tried.add(assumed := min(priority_by_untried, key=priority_by_untried.__getitem__))
+        assumed = min(priority_by_untried, key=priority_by_untried.__getitem__)
+        tried.add(assumed)
         del priority_by_untried[assumed]
         last = await ReplayTrial(worker, workflow, state, events).finish_with(assumed)
-        best = min(best, last, key=lambda trial: trial.distance)
+        if last.distance < best.distance:
+            best = last
     return best
+
+
+def _outcome_of(trial: ReplayTrial) -> Hashable:
+    """Return a value that is equal for two trials if their different patches have had no visible effect."""
+    differences = tuple((difference.text, difference.accept) for difference in trial.differences)
+    return (trial.distance, differences, *trial.matcher.new_calls)

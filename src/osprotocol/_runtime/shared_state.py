@@ -13,6 +13,11 @@ A record is a dict with these stored keys, of which only the first is always pre
 - ``doubts``: by unfinished step, the ``[path, keys]`` of changes that it may have made and that cannot be undone.
 - ``settles``: the changes may include those of workflow code, so a replay first lets that code react to earlier steps.
 
+Changes are found by comparing *snapshots* (`_values/state/snapshots.py`). A `Difference` is the change of one *holder*,
+which is a container or object inside the shared object. `kind_of` (`_values/inspection/kinds.py`) calls an instance
+with declared fields, such as a dataclass, a ``"record"``, which is unrelated to the records above. It calls an instance
+of any other class an ``"object"``.
+
 `SharingCodec` drives this class for whole steps, and adapters use it as a `ChangeTracker` for calls within a step.
 """
 
@@ -95,9 +100,9 @@ class SharedState:
         _private_content_by_path: the last result of `_private_data`.
         _has_overlap: whether steps have run concurrently since the last time that none was running.
         _undos_by_step: by interrupted step, the functions that revert its replayed changes before it runs again.
-        _uncertain_changes_by_step: by interrupted step, the objects and keys that it may have changed and that cannot
+        _doubts_by_step: by interrupted step, the objects and keys that it may have changed and that cannot
             be reverted.
-        _restart_snapshot_by_step: for each step in `_uncertain_changes_by_step`, the snapshot from when it began again.
+        _restart_snapshot_by_step: for each step in `_doubts_by_step`, the snapshot from when it began again.
     """
 
     def __init__(
@@ -115,12 +120,13 @@ class SharedState:
         self._name, self._root, self._scope = name, root, scope
         self._is_strict, self._warn, self._fail = is_strict, warn, fail
         self._running: set[str] = set()
+        # An empty snapshot, until the first `begin`.
         self._baseline = self._last_snapshot = Snapshot(name, None, partial(self._extent_of, {}))
         self._observations: list[_Observation] = []
         self._private_content_by_path: dict[str, bytes] = {}
         self._has_overlap = False
         self._undos_by_step: dict[str, list[Callable[[], None]]] = {}
-        self._uncertain_changes_by_step: dict[str, list[_DoubtfulChange]] = {}
+        self._doubts_by_step: dict[str, list[_DoubtfulChange]] = {}
         self._restart_snapshot_by_step: dict[str, Snapshot] = {}
         self.pending_replays: deque[Callable[[], None]] = deque()
         self.undelivered: dict[asyncio.Event, None] = {}
@@ -130,7 +136,7 @@ class SharedState:
     @property
     def is_needed(self) -> bool:
         """Whether this tracker must be kept, because a step is using it or an interrupted step has yet to run again."""
-        return bool(self.user_count or self._undos_by_step or self._uncertain_changes_by_step)
+        return bool(self.user_count or self._undos_by_step or self._doubts_by_step)
 
     @property
     def is_contended(self) -> bool:
@@ -144,20 +150,24 @@ class SharedState:
         package may be the user's own or an unknown client. So if its object holds something like a connection, only the
         public attributes are tracked. `is_data_by_id` caches that test during one snapshot.
         """
-        cls, scope, is_record = type(instance), self._scope, kind_of(instance) == "record"
-        if not is_record and (is_native(cls) or scope.name_of(instance) is not None):
+        cls, scope = type(instance), self._scope
+        has_fields = kind_of(instance) == "record"
+        if not has_fields and (is_native(cls) or scope.name_of(instance) is not None):
             return "none"
         is_infrastructure = cls is not SimpleNamespace and scope.is_infrastructure(cls.__module__)
-        if not (is_infrastructure or self._is_installed(instance)) or _is_container(instance):
+        is_users_class = not (is_infrastructure or self._is_installed(instance))
+        if is_users_class or _is_container(instance):
             return "all"
-        return "none" if is_infrastructure else "all" if scope.holds_only_data(instance, is_data_by_id) else "public"
+        if is_infrastructure:
+            return "none"
+        return "all" if scope.holds_only_data(instance, is_data_by_id) else "public"
 
     def _is_installed(self, instance: Any) -> bool:
         """Return whether an object's class is from an installed package that is not well-known infrastructure."""
         module = type(instance).__module__
         return self._scope.is_library(module) and not self._scope.is_infrastructure(module)
 
-    def _is_newly_tracked(self, node: Node) -> bool:
+    def _was_ignored_by_0_2_0(self, node: Node) -> bool:
         """Return whether release 0.2.0 ignored the changes of a node, because it is inside a possible client."""
         return any(self._may_be_client(ancestor.holder) for ancestor in node.lineage[1:])
 
@@ -180,18 +190,20 @@ class SharedState:
         """
         self.begin(step)
         awaitable: Any = body()  # This is a generator if the tracker of another shared object watches the step too.
-        inner, parts_left = awaitable if isinstance(awaitable, Generator) else awaitable.__await__(), _MAX_PARTS_PER_TRY
+        inner = awaitable if isinstance(awaitable, Generator) else awaitable.__await__()
+        parts_left = _MAX_PARTS_PER_TRY
         resume: Callable[[], Any] = partial(inner.send, None)
         while True:
             # Each stretch costs two snapshots, one before and one after.
-            is_watched = (parts_left := parts_left - 2 * self._last_snapshot.size) > 0
+            parts_left -= 2 * self._last_snapshot.size
+            is_watched = parts_left > 0
             try:
                 yielded = resume()
             except StopIteration as stop:
                 return stop.value
             finally:
                 if is_watched:
-                    self._observe(step)
+                    self._observe(owner=step)
             try:
                 resume = partial(inner.send, (yield yielded))
             except GeneratorExit:
@@ -200,8 +212,9 @@ class SharedState:
             # Any other exception, such as a cancellation, is thrown into the step's coroutine.
             except BaseException as error:  # noqa: BLE001
                 resume = partial(inner.throw, error)
+            # If the next stretch will be watched, first set apart what others have changed during the suspension.
             if parts_left > 2 * self._last_snapshot.size:
-                self._observe(None)
+                self._observe(owner=None)
 
     def begin(self, step: str) -> None:
         """Note the start of a try, and undo the replayed changes of an interrupted earlier try of the same step.
@@ -210,10 +223,10 @@ class SharedState:
         """
         self.catch_up()
         if self._running:
-            self._observe(None)
-        # Start from a new baseline. What the workflow has changed since the last step needs no record, because a replay
-        # runs that code again.
+            self._observe(owner=None)
         else:
+            # Start from a new baseline. What the workflow has changed since the last step needs no record, because a
+            # replay runs that code again.
             self._baseline = self._last_snapshot = self._snapshot()
             self._observations, self._has_overlap = [], False
             self._private_content_by_path = _private_data(self._last_snapshot)
@@ -222,15 +235,15 @@ class SharedState:
         if step in self._undos_by_step:
             for action in reversed(self._undos_by_step.pop(step)):
                 action()
-            self._observe(step)
-        if step in self._uncertain_changes_by_step:
+            self._observe(owner=step)
+        if step in self._doubts_by_step:
             self._restart_snapshot_by_step.setdefault(step, self._last_snapshot)
 
     def _snapshot(self) -> Snapshot:
         """Take a snapshot of the root, reusing the unchanged parts of the last one."""
-        earlier = (
-            self._last_snapshot if self._last_snapshot.copies else self._recent.get(self._name, self._last_snapshot)
-        )
+        earlier = self._last_snapshot
+        if not earlier.copies:  # This tracker has taken no snapshot yet.
+            earlier = self._recent.get(self._name, earlier)
         self._recent[self._name] = snapshot = earlier.retake(self._root, partial(self._extent_of, {}))
         return snapshot
 
@@ -254,33 +267,36 @@ class SharedState:
         """
         if step not in self._running:
             return None
-        self._observe(None)
+        self._observe(owner=None)
         self._running.remove(step)
         self._check_repetition(step, name)
         self._check_private_data(name)
-        observations, stored = self._observations, self._baseline
+        observations, baseline = self._observations, self._baseline
         self._observations, self._baseline = [], self._last_snapshot
         if not observations:
             return None
-        record: dict[str, Any] = {"changes": self._changes(stored, name)}
+        record: dict[str, Any] = {"changes": self._changes(baseline, name)}
         if self._has_overlap and any(observation.owner is None for observation in observations):
             record["settles"] = True
         for observation in observations:
             self._add_unfinished(record, observation)
         return record if any(record.values()) else None
 
-    def _changes(self, stored: Snapshot, name: str) -> list[dict[str, Any]]:
-        """Return the patches from the snapshot `stored` to the newest one, and warn of each omitted credential."""
-        all_differences, report_loss = stored.differences(self._last_snapshot), partial(self._report_loss, name)
+    def _changes(self, baseline: Snapshot, name: str) -> list[dict[str, Any]]:
+        """Return the patches from `baseline` to the newest snapshot, and warn of each omitted credential."""
+        all_differences = baseline.differences(self._last_snapshot)
         differences = without_renewals(all_differences, self._may_be_client)
         unfiltered_ids = set(map(id, differences))
-        for path in (difference.node.name for difference in all_differences if id(difference) not in unfiltered_ids):
-            self._warn(f"step {name!r} has changed a credential of {path}, which a replay will not do")
-        self.needs_newer_format |= any(self._is_newly_tracked(difference.node) for difference in differences)
+        for difference in all_differences:
+            if id(difference) not in unfiltered_ids:
+                path = difference.node.name
+                self._warn(f"step {name!r} has changed a credential of {path}, which a replay will not do")
+        report_loss = partial(self._report_loss, name)
+        self.needs_newer_format |= any(self._was_ignored_by_0_2_0(difference.node) for difference in differences)
         for _ in range(_MAX_READ_TRIES - 1):
             with suppress(RuntimeError):  # the thread of another step has changed a dict that was being read
-                return PatchWriter(stored).changes(differences, report_loss)
-        return PatchWriter(stored).changes(differences, report_loss)
+                return PatchWriter(baseline).changes(differences, report_loss)
+        return PatchWriter(baseline).changes(differences, report_loss)
 
     def _add_unfinished(self, record: dict[str, Any], observation: _Observation) -> None:
         """Add to a record how to undo an observation's changes, for each unfinished step that may have made them.
@@ -288,7 +304,8 @@ class SharedState:
         If the owner of a change is unknown, or the change cannot be undone, only its location is stored, under
         ``doubts``.
         """
-        for step in self._running & (observation.running if observation.owner is None else {observation.owner}):
+        possible_owners = observation.running if observation.owner is None else {observation.owner}
+        for step in self._running & possible_owners:
             for difference in observation.differences:
                 holder = difference.node.holder
                 try:
@@ -305,15 +322,13 @@ class SharedState:
 
     def _check_repetition(self, step: str, name: str) -> None:
         """Warn if a repeated step has changed something that its interrupted try may have changed already."""
-        uncertain_changes, before = (
-            self._uncertain_changes_by_step.pop(step, []),
-            self._restart_snapshot_by_step.pop(step, None),
-        )
-        for difference in [] if before is None else before.differences(self._last_snapshot):
-            keys = _changed_keys(difference)
-            if any(
-                holder is difference.node.holder and set(keys) & set(old_keys) for holder, old_keys in uncertain_changes
-            ):
+        doubts = self._doubts_by_step.pop(step, [])
+        at_restart = self._restart_snapshot_by_step.pop(step, None)
+        if at_restart is None:
+            return
+        for difference in at_restart.differences(self._last_snapshot):
+            keys = set(_changed_keys(difference))
+            if any(doubt.holder is difference.node.holder and keys & set(doubt.keys) for doubt in doubts):
                 self._warn(
                     f"step {name!r} was interrupted and has run again, so it may have changed {difference.node.name} "
                     "twice: its first try ran beside another step, in a thread or task whose changes cannot be told "
@@ -322,7 +337,8 @@ class SharedState:
 
     def _check_private_data(self, name: str) -> None:
         """Warn if the step called `name` has changed a private attribute that is not tracked."""
-        before, self._private_content_by_path = self._private_content_by_path, _private_data(self._last_snapshot)
+        before = self._private_content_by_path
+        self._private_content_by_path = _private_data(self._last_snapshot)
         for path, content in self._private_content_by_path.items():
             if before.get(path, content) != content:
                 advice = "if later code needs it, keep it in a public attribute"
@@ -343,24 +359,14 @@ class SharedState:
             error: why the value cannot be stored.
         """
         node = difference.node
-        path = node.name + ("" if key is ABSENT else f".{key}" if difference.part == "attributes" else f"[{key!r}]")
+        path = _path_of_change(difference, key)
         problem = f"has changed {path}, and a replay cannot do the same: {error}"
         is_first_use = (
             key is not ABSENT and kind_of(error.part) == "object" and difference.before.get(key, ABSENT) is None
         )
-        # A cache is a private attribute, a new attribute that its class also defines (as with `cached_property`), or
-        # anything inside an object that is neither a container nor a record.
-        is_cache = (
-            "._" in path
-            or (
-                difference.part == "attributes"
-                and key not in difference.before
-                and hasattr(type(node.holder), str(key))
-            )
-            or any(kind_of(ancestor.holder) == "object" for ancestor in node.lineage[1:])
-        )
+        is_cache = _is_cache(difference, key, path)
         is_error = self._is_strict or not (is_first_use or is_cache or self._scope.reaches(node.holder))
-        if is_error and not self._is_newly_tracked(node):
+        if is_error and not self._was_ignored_by_0_2_0(node):
             advice = "keep only data there, or make the object before the agent runs"
             raise self._fail(WorkflowDefinitionError(name, f"{problem}; {advice}"))
         self._warn(f"step {name!r} {problem}")
@@ -398,12 +404,33 @@ class SharedState:
             changes = (
                 _DoubtfulChange(PatchReader(self._root).find(holder_path), keys) for holder_path, keys in locations
             )
-            self._uncertain_changes_by_step.setdefault(step, []).extend(changes)
+            self._doubts_by_step.setdefault(step, []).extend(changes)
 
     def catch_up(self, until: Callable[[], None] | None = None) -> None:
         """Apply the records in `pending_replays`: all of them, or up to and including `until`."""
         while self.pending_replays and (until is None or until in self.pending_replays):
             self.pending_replays.popleft()()
+
+
+def _path_of_change(difference: Difference, key: Any) -> str:
+    """Return how messages name a changed value, such as ``deps.user`` or ``deps.cart['tea']``."""
+    if key is ABSENT:
+        return difference.node.name
+    if difference.part == "attributes":
+        return f"{difference.node.name}.{key}"
+    return f"{difference.node.name}[{key!r}]"
+
+
+def _is_cache(difference: Difference, key: Any, path: str) -> bool:
+    """Return whether a changed value looks like a cache, which a replay will fill again when it needs to."""
+    node = difference.node
+    if "._" in path:  # It is in a private attribute.
+        return True
+    is_new_attribute = difference.part == "attributes" and key not in difference.before
+    if is_new_attribute and hasattr(type(node.holder), str(key)):  # Its class defines it, as with `cached_property`.
+        return True
+    # It is inside an object that is neither a container nor a record. The shared object itself does not count.
+    return any(kind_of(ancestor.holder) == "object" for ancestor in node.lineage[1:])
 
 
 def _is_container(instance: Any) -> bool:

@@ -4,6 +4,8 @@ The code *claims* a record by making the same call at the record's position. Unc
 the time it has received all recorded outcomes, so a record that stays unclaimed means that the code has changed.
 Nothing new starts, and the run does not end, until all records are claimed. Workers and `osp check` both use these
 functions, so they reach the same verdict.
+
+A *position* such as ``3.2.4`` is the fourth operation in the second branch of the third; see `_lifecycle/positions.py`.
 """
 
 from __future__ import annotations
@@ -61,7 +63,7 @@ def open_records(caller: Caller) -> dict[str, Recorded]:
     has_later_records = bool(open_by_position) and next(iter(open_by_position)) != next(reversed(recorded))
     if has_later_records:
         open_by_position = _not_left_behind(caller.history, open_by_position)
-    if caller.history.counts[STARTED]:
+    if caller.history.counts[STARTED]:  # The run has a saga.
         open_by_position |= {
             position: record for position, record in recorded.items() if record.last.type in _SAGA_RECORD_TYPES
         }
@@ -79,11 +81,13 @@ def _may_take_other_path(caller: Caller, unfinished: Recorded) -> bool:
 
 def _not_left_behind(history: History, unfinished: dict[str, Recorded]) -> dict[str, Recorded]:
     """Return the unfinished records that no later pass has moved beyond or replaced, by position."""
+    # Recorded values, such as `ctx.now()`, and the records of sagas do not count as progress.
     operations = {position for position, record in history.recorded.items() if record.kind not in ("value", SAGA)}
     groups = {group for position in operations for group in groups_around(position)}
     reached = last_operation_by_branch(operations)
     still_open = {}
     for position, record in unfinished.items():
+        # A later operation of the record's branch, or of a branch around it, has been recorded.
         is_passed = is_past(reached, next_position(position)) or was_answer_skipped(history, record)
         # Changed code has recorded a group at this position, or a single operation in place of a group around it.
         is_replaced = position in groups or not operations.isdisjoint(groups_around(position))
@@ -92,11 +96,12 @@ def _not_left_behind(history: History, unfinished: dict[str, Recorded]) -> dict[
     return still_open
 
 
-def is_stuck(cursor: ReplayCursor, scheduler: Scheduler, pending_work: PendingWork) -> bool:
-    """Return whether the suspended code can never claim the record that the replay expects next.
+def is_stuck_after_renumbering(cursor: ReplayCursor, scheduler: Scheduler, pending_work: PendingWork) -> bool:
+    """Let hosted code claim the record that the replay expects next, and return whether no code ever will.
 
-    If the record is inside a `ctx.host`, the hosted code first gets the chance to assign it to an edited call. That is
-    a side effect of this function.
+    Call this while all branches are suspended. If the record is inside a `ctx.host`, the hosted code may *renumber* an
+    edited call, that is, give it the record's position. A wrong False only delays the verdict; a wrong True stops a
+    healthy run.
     """
     missing = cursor.expected
     if missing is None or missing.position in scheduler.waits or scheduler.pending_lookups:
@@ -104,7 +109,7 @@ def is_stuck(cursor: ReplayCursor, scheduler: Scheduler, pending_work: PendingWo
     branches = scheduler.branches.values()
     if _is_passed(branches, missing.position):
         return True
-    if pending_work.may_call_unprompted:
+    if pending_work.may_call_unprompted:  # Some code may still make a call without receiving an outcome first.
         return False
     host_position = group_of(missing.position)
     hosted = next((branch.hosted for branch in branches if branch.position == host_position), None)
@@ -119,6 +124,7 @@ def _is_passed(branches: Iterable[Branch], position: str) -> bool:
     """
     levels_around = (level for branch in branches for level in _levels_of(branch) if position.startswith(level.prefix))
     innermost = max(levels_around, key=lambda level: len(level.prefix))
+    # Split ``3.2.4`` under the prefix ``3.2.`` into 4 and no rest, or under the empty prefix into 3 and ``2.4``.
     number, is_in_group, _ = position.removeprefix(innermost.prefix).partition(".")
     if innermost.operations != int(number):
         return innermost.operations > int(number)

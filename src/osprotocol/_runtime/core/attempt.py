@@ -7,7 +7,16 @@ the journal. New and replayed outcomes take the same path, through `Attempt.pump
 A *branch* is the workflow's function or one member of a gather, map or race. *Hosted code* runs inside `ctx.host`, and
 creates its own tasks. A *hold* is a reason why nothing new may start, such as a pause. A *mismatch* is a difference
 between the code and its journal, and a *patch* is a call of `ctx.patched`, with which changed code keeps old runs on
-their old path.
+their old path. Code *claims* a record by making the recorded call again; see `accounting.py`.
+
+Who calls what:
+
+- The worker calls `start` once, and `on_change` after each commit that changes the run.
+- Each operation of `ctx` calls `enter`. If it is new, it then waits in `pass_boundary`.
+- The scheduler calls `pump` when no branch can run. It continues with `_replay_next` or `_deliver_new`.
+
+Members without an underscore have been released, so keep their names. `_compat/attempt.py` reaches attributes of the
+parts by strings. `ReplayCheck` (`_runtime/replay_check.py`) overrides `pump`, `has_ended` and `_stop_for`.
 """
 
 from __future__ import annotations
@@ -28,7 +37,7 @@ from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.step_limits import LimitedCall, StepSlot
 from osprotocol._runtime.calls.compare import Difference, Matcher, accepted_edits, difference_after_crash
 from osprotocol._runtime.calls.describe import Caller
-from osprotocol._runtime.core.accounting import is_stuck, open_records, unclaimed_difference
+from osprotocol._runtime.core.accounting import is_stuck_after_renumbering, open_records, unclaimed_difference
 from osprotocol._runtime.core.attention import stop_mismatched_run, untried_codes
 from osprotocol._runtime.core.branches import Branch, HostedCode, hosted_code
 from osprotocol._runtime.core.cancellation import Cancellation
@@ -273,7 +282,7 @@ class Attempt:
             history.admit_interrupted(self.caller.has_written)
         if history.recorded:
             self.cursor.expect(open_records(self.caller))
-        self.spawn(code, "", None, None)
+        self.spawn(code, prefix="", parent=None, group=None)
 
     def spawn(self, coroutine: Coroutine[Any, Any, Any], prefix: str, parent: Branch | None, group: Any) -> Branch:
         """Start a branch whose operations have positions that begin with `prefix`."""
@@ -299,7 +308,7 @@ class Attempt:
             self.has_ended(error, result)
         if isinstance(error, Unwind):
             error.__traceback__ = None  # Break a cycle: the frames refer to the wait, which refers to the error.
-        del error
+        del error  # Its traceback refers to this frame.
 
     def has_ended(self, error: BaseException | None, result: Any) -> None:
         """Notify the worker that the workflow's function returned or raised, and cancel the attempt's timers."""
@@ -358,7 +367,8 @@ class Attempt:
             Unwind: the attempt is over.
             BranchStopped: the branch's group was stopped.
         """
-        cancellation, write_buffer, is_confirmed = self.cancellation, self.write_buffer, False
+        cancellation, write_buffer = self.cancellation, self.write_buffer
+        is_confirmed = False
         # Anything may change during a wait, so all conditions are checked again after each one.
         while True:
             if self.claim.is_over:
@@ -375,7 +385,7 @@ class Attempt:
                 return
             else:
                 self.eviction.activate()
-                if write_buffer.durable < write_buffer.seen:
+                if write_buffer.durable < write_buffer.seen:  # The code has seen a write that is not committed yet.
                     await self.scheduler.wait_on(branch, write_buffer.when_synced(), is_busy=True)
                 elif is_confirmed or not self.worker.liveness.is_late:
                     return
@@ -427,8 +437,9 @@ class Attempt:
 
         `changes` has all changes of the commit by run key, and may include other runs.
         """
-        claim, (state, events) = self.claim, changes[self.claim.key]
-        if not claim.update(state):
+        claim = self.claim
+        state, events = changes[claim.key]
+        if not claim.update(state):  # The run no longer belongs to this claim.
             self.eviction.fence()
             return
         if claim.phase is Phase.LOADING:
@@ -439,6 +450,7 @@ class Attempt:
         self.barrier.update()
         if state.cancel != "none":
             self.cancellation.update()
+        # `apply` reads the new events, and returns whether they have moved timers, as the end of a pause does.
         if self.journal.apply(changes) and self._outcome_queue is not None:
             self._outcome_queue.shift_timers()
         if state.cancel == "asked" and "cancel" not in self.eviction.pending_verdicts:
@@ -488,7 +500,7 @@ class Attempt:
         # A paused run normally receives nothing. But recorded outcomes must precede a cancel, as they will in a replay.
         if scheduler.deliveries and (not barrier.is_paused or barrier.is_cancel_pending):
             wait, value = scheduler.deliveries.popleft()
-            if wait.done():
+            if wait.done():  # The branch was stopped or cancelled meanwhile, so try the next outcome.
                 self.pump()
                 return
             self.eviction.activate()
@@ -506,14 +518,15 @@ class Attempt:
 
     def expect_end_of(self, hosted: HostedCode, position: str) -> None:
         """Keep the replay of a run with sagas from overtaking the end of hosted code."""
-        if self.history.counts[STARTED] and not self.cursor.is_over:
+        has_sagas = self.history.counts[STARTED]
+        if has_sagas and not self.cursor.is_over:
             self.host_ends = self.host_ends or HostEnds(self.cursor)
             self.host_ends.add(hosted, position)
 
     def _replay_next(self) -> None:
         """Deliver the next recorded outcome or cancel if the code is ready for it. Stop the run if it never will be."""
         if self.host_ends is not None and (self.host_ends.is_any_late or self.host_ends.let_catch_up()):
-            return
+            return  # Hosted code has to end first, as it did in the first pass; see `host_ends.py`.
         cursor, scheduler = self.cursor, self.scheduler
         position = cursor.next_position
         if position == CANCEL:
@@ -523,7 +536,7 @@ class Attempt:
             scheduler.resolve(scheduler.waits[position], self.history.recorded[position].completed)
         elif self.sagas is None or not self.sagas.replay_halt():
             with suppress(Unwind):  # A read of the store may fail, which ends the attempt.
-                if is_stuck(cursor, scheduler, self.pending_work):
+                if is_stuck_after_renumbering(cursor, scheduler, self.pending_work):
                     self._on_stuck()
 
     def _on_stuck(self) -> None:
@@ -565,7 +578,8 @@ class Attempt:
     def _deliver_cancel(self, *, live: bool) -> None:
         """Raise the run's cancel in the code. A `live` cancel is new, and any other is replayed from the journal."""
         if live:
-            self.worker.running.record_now(self.worker.running.of_run(self.claim.key) if self.scheduler.busy else ())
+            running = self.worker.running
+            running.record_now(running.of_run(self.claim.key) if self.scheduler.busy else ())
             self.history.note_outcome(CANCEL)
         if self.cancellation.deliver(live=live):
             if not live:
@@ -621,7 +635,7 @@ class Attempt:
             self._stop_for(difference._replace(may_replace=True))
 
     def _stop_for(self, difference: Difference) -> None:
-        """Hold the attempt, and stop its run for a mismatch."""
+        """Hold the attempt, and stop its run for a mismatch. Every mismatch ends here, so subclasses override this."""
         self.barrier.hold("mismatch")
         # A patch without a record may explain the difference, or a person could accept the edit. In both cases, the
         # worker first examines the run with replay checks.
@@ -659,7 +673,10 @@ class Attempt:
 
     def crashes_at(self, position: str) -> list[Crash]:
         """Return the `crashes` that may affect a position, which are none if the journal continues beyond it."""
-        return crashes if (crashes := self.crashes) and not self.history.has_passed(position) else []
+        crashes = self.crashes
+        if not crashes or self.history.has_passed(position):
+            return []
+        return crashes
 
     def stop_if_crashed(self, position: str, asked: str) -> bool:
         """Stop the run if different code may have begun a step at a position, and return whether it was stopped.
@@ -683,7 +700,10 @@ class Attempt:
         A retry of the failed run might take another path, and give the interrupted step a different idempotency key.
         """
         root = self.scheduler.root
-        return root is not None and self.stop_if_crashed(str(root.count + 1), "an exception")
+        if root is None:
+            return False
+        next_position = str(root.count + 1)
+        return self.stop_if_crashed(next_position, "an exception")
 
     def stop_if_unclaimed(self, how: str) -> bool:
         """Stop the run if the code has not made every recorded call, and return whether it was stopped.

@@ -3,6 +3,9 @@
 A *mismatch* is a difference between a run's code and its journal, usually after a deploy. Each mismatch is recorded
 with the *code version* (`Workflow.code`) that caused it, so every version is tried only once. When no live worker has
 an untried version, the run gets an *attention request*, which asks an operator what to do.
+
+A mismatch of the run's *input* means that the code cannot read the stored arguments. It is tracked by a second version,
+`Workflow._input_code`, so that versions with the same input are not tried one by one.
 """
 
 from __future__ import annotations
@@ -46,28 +49,29 @@ def stop_mismatched_run(
 
     - A cancelled run that can have no cleanup ends as cancelled.
     - If another worker has an untried code version, the run is released to the other workers.
-    - If this code may replace the record, or a person was already asked, the run is released to all workers.
+    - If this code may replace the record (`Difference.may_replace`), or a person was already asked, the run is
+      released to all workers.
     - Otherwise, a person is asked.
     """
     claim = write_buffer.claim
-    worker, key, workflow, for_input = claim.owner, claim.key, claim.workflow, difference.key == INPUT_KEY
+    worker, run_key, workflow = claim.owner, claim.key, claim.workflow
+    for_input = difference.key == INPUT_KEY
     own_codes = {"code": workflow.code, "inputCode": workflow._input_code} if for_input else {"code": workflow.code}
     tried = {*history.mismatched_codes, *own_codes.values()}
     note = encode({**own_codes, "key": difference.key, "recorded": difference.recorded, "asked": difference.asked})
-    recorded_codes, has_cleanup = (
-        {record.code for record in history.recorded.values()},
-        _may_have_cleanup(claim, history),
-    )
+    recorded_codes = {record.code for record in history.recorded.values()}
+    has_cleanup = _may_have_cleanup(claim, history)
 
     def record_mismatch(transaction: Transaction) -> Any:
-        if transaction.state(key).cancel == "asked" and "cancel" in eviction.pending_verdicts:
+        if transaction.state(run_key).cancel == "asked" and "cancel" in eviction.pending_verdicts:
             # The verdict of `before_cancel` needs this claim. `Cancellation.on_verdict_committed` releases the run
             # afterward.
             return None
-        state = transaction.apply(key, c.Note(MISMATCHED, note)).state
+        state = transaction.apply(run_key, c.Note(MISMATCHED, note)).state
         workers = transaction.rows("living_workers")
 
         def untried_elsewhere() -> set[str]:
+            """Return the untried code versions of the other workers that can execute the run as it is now."""
             definitions = definitions_elsewhere(workers, worker.key, state, transaction.state_if_any, transaction.now)
             return {
                 definition.code
@@ -76,12 +80,14 @@ def stop_mismatched_run(
             }
 
         if state.cancel == "cancelling" and not has_cleanup:
-            return transaction.apply(key, c.EndCancelled(claim.epoch))
-        if state.cancel == "cancelling" and not (untried_elsewhere() and untried_elsewhere() <= recorded_codes):
+            return transaction.apply(run_key, c.EndCancelled(claim.epoch))
+        if state.cancel == "cancelling":
             # An older worker whose code does not match either would end the run without its cleanup. So keep older
             # workers away, unless all remaining candidates have code that wrote this journal.
-            state = transaction.apply(key, c.RequireFormat(claim.epoch, SAFE_RECOVERY)).state
-        other_codes = untried_elsewhere()
+            candidates = untried_elsewhere()
+            if not candidates or not candidates <= recorded_codes:
+                state = transaction.apply(run_key, c.RequireFormat(claim.epoch, SAFE_RECOVERY)).state
+        other_codes = untried_elsewhere()  # A higher format may have ruled out some workers.
         if not other_codes and not difference.may_replace and not attention_for(state, "mismatch"):
             payload = encode({**difference.payload, tried_field(state.format): sorted(tried)})
             return open_attention_request(claim, difference.prompt, payload, transaction)
@@ -96,13 +102,15 @@ def _may_have_cleanup(claim: Claim, history: History) -> bool:
 
     A task has none. Nor has a run whose code never began, because no version could read its input.
     """
-    # Some claim before this one did not end in a mismatch, so its code has executed.
-    has_executed = history.counts["run.claimed"] > history.counts[MISMATCHED] + 1 or claim.state.chapter > 1
+    # The code has executed if some claim before this one did not end in a mismatch, or in an earlier chapter.
+    earlier_claims = history.counts["run.claimed"] - 1
+    has_executed = earlier_claims > history.counts[MISMATCHED] or claim.state.chapter > 1
     return not claim.workflow._is_task and (has_executed or bool(history.recorded))
 
 
 def open_attention_request(claim: Claim, prompt: str, payload: str, transaction: Transaction) -> Any:
     """Open an attention request with a prompt and a JSON payload, and release the run in the same command."""
-    key, digest = transaction.next_request_key(), digest_of(payload.encode())
-    command = c.OpenRequest(claim.epoch, key, "attention", None, prompt, payload, digest, release=True)
+    request_key = transaction.next_request_key()
+    digest = digest_of(payload.encode())
+    command = c.OpenRequest(claim.epoch, request_key, "attention", None, prompt, payload, digest, release=True)
     return transaction.apply(claim.key, command)

@@ -7,8 +7,21 @@ branches, but each operation that they call gets a branch and a group of its own
 
 A group is *stopped* when one of its branches fails or wins the race. The other branches then start nothing new, until
 each has received one `CancelledError` and may run its cleanup. This module holds that state, and `groups.py` has the
-rules. It also has `stack_of`, which finds the frames of a branch, and `causes_of`, which finds the operations behind an
-error.
+rules. A branch that does not cause the stop goes through these stages:
+
+    stage                                   how to tell              may it start an operation?
+    a sibling's failure awaits delivery     may_be_stopped           not yet
+    the group is stopped                    is_stopped               no: the operation raises the cancel
+      but its operation is a cleanup's      is_shielded              that operation continues; `is_stopped` is false
+    it has received its cancel              cancelled_at, and        yes, as its cleanup; `is_stopped` is false
+                                            is_cleaning_up
+
+Three more facts qualify a stop. `has_lost` says that the stopped group is a race. `handles_cancel` says that the code
+gets the cancel even if its running step returns. `may_clean_up` is false only in the replay of a release up to 0.2.0.
+The cancel of the whole run is a different matter; see `cancellation.py`.
+
+The module also has `stack_of`, which finds the frames of a branch, and `causes_of`, which finds the operations behind
+an error.
 """
 
 from __future__ import annotations
@@ -119,7 +132,7 @@ class BranchGroup:
     Attributes:
         position: the position of the group. For an operation of hosted code, the position of that operation.
         size: the number of branches.
-        stops: the first failure of a branch stops the group.
+        stops: whether the first failure of a branch will stop the group. This is an option, and not a state.
         is_race: the first outcome of any kind stops the group, and what the other branches wait for is withdrawn.
         is_stopped: the branches may start nothing new.
         cleans_up: the group is stopped, and its branches may run their cleanup. It is false in the replay of a stop
@@ -197,7 +210,8 @@ class Branch:
         prefix: what the positions of the branch's operations begin with, such as ``3.2.``; empty for the root. It is
             longer while the branch is inside a `ctx.saga` block.
         parent: the branch that started the group; None for the root.
-        group: the `BranchGroup` that the branch belongs to; None for the root.
+        group: the `BranchGroup` that the branch belongs to; None for the root. It is typed as `Any`, because most of
+            its readers know that their branch is not the root.
         identical_calls: functions that return the marks to store in the records of the branch's steps. A replay uses
             the marks to distinguish identical calls of hosted code.
         coroutine: the outermost coroutine that the driver runs for the branch; None until the task has begun.
@@ -245,6 +259,13 @@ class Branch:
     step: StepRef | None = None
     is_in_foreign_await: bool = False
 
+    # ----------------------------------------------------------------- positions
+
+    @property
+    def position(self) -> str:
+        """The position of the branch's newest operation."""
+        return f"{self.prefix}{self.count}"
+
     def next_position(self) -> str:
         """Allocate and return the position of the branch's next operation."""
         self.count += 1
@@ -252,7 +273,8 @@ class Branch:
 
     def move_to(self, position: str) -> None:
         """Renumber the branch, so that its next operation gets `position`, which must end in ``.1``."""
-        self.prefix, self.count = position[:-1], 0
+        self.prefix = position[:-1]  # For example, "3.2.1" has the prefix "3.2.".
+        self.count = 0
 
     def release_position(self) -> None:
         """Undo `next_position`, so that the next operation gets the same position."""
@@ -280,6 +302,8 @@ class Branch:
     def base_prefix(self) -> str:
         """The branch's `prefix` outside of all `ctx.saga` blocks."""
         return self.outer_levels[0].prefix if self.outer_levels else self.prefix
+
+    # ------------------------------------------------------ what the branch runs
 
     @property
     def rolls_back(self) -> bool:
@@ -310,9 +334,7 @@ class Branch:
         """Add marks of identical calls, to be stored in the records of the branch's steps."""
         self.identical_calls += identical_calls
 
-    def note_wait(self, ended_at: int) -> None:
-        """Note that the branch's newest operation was a wait in a race, and when that wait ended."""
-        self.last_wait = EndedWait(self.count, ended_at)
+    # ---------------------------------------------- receiving a stop or a cancel
 
     @property
     def may_be_shielded(self) -> bool:
@@ -367,10 +389,7 @@ class Branch:
         self.task.uncancel()
         return True
 
-    @property
-    def position(self) -> str:
-        """The position of the branch's newest operation."""
-        return f"{self.prefix}{self.count}"
+    # --------------------------------------------------------------------- races
 
     @property
     def race(self) -> BranchGroup | None:
@@ -383,6 +402,10 @@ class Branch:
             branch = branch.parent
         return outermost
 
+    def note_wait(self, ended_at: int) -> None:
+        """Note that the branch's newest operation was a wait in a race, and when that wait ended."""
+        self.last_wait = EndedWait(self.count, ended_at)
+
     @property
     def ready_since(self) -> int | None:
         """In a race, when the wait ended that directly precedes the current operation; None if no wait does.
@@ -390,7 +413,9 @@ class Branch:
         A sleep counts from this instant, so that the late delivery of the previous outcome does not lengthen it.
         """
         last_wait = self.last_wait
-        return last_wait.ended_at if last_wait is not None and last_wait.number == self.count - 1 else None
+        if last_wait is None or last_wait.number != self.count - 1:
+            return None
+        return last_wait.ended_at
 
     def concede_race(self) -> bool:
         """Note that the branch waits to lose a race, as it did before a retry, and return whether it may wait.
@@ -401,10 +426,12 @@ class Branch:
         # Collect the races around the branch, innermost first, each with the prefix of the competing branch.
         races, branch = [], self
         while branch.group is not None and branch.parent is not None and not branch.cancelled_at:
-            races += [(branch.group, branch.base_prefix)] if branch.group.is_race else []
+            if branch.group.is_race:
+                races.append((branch.group, branch.base_prefix))
             branch = branch.parent
         for depth, (group, prefix) in enumerate(races, 1):
-            if len(group.held_back | {prefix}) < group.size:
+            can_another_win = len(group.held_back | {prefix}) < group.size
+            if can_another_win:
                 for inner_race, inner_prefix in races[:depth]:
                     inner_race.held_back |= {inner_prefix}
                 return True
@@ -412,7 +439,12 @@ class Branch:
 
     def is_working_in(self, race: BranchGroup) -> bool:
         """Return whether the branch is in a race, and waits neither for an outcome nor for nested branches."""
-        return type(self.wait) is not Join and (self.wait is None or self.wait.position is None) and self.race is race
+        if type(self.wait) is Join:
+            return False
+        awaits_outcome = self.wait is not None and self.wait.position is not None
+        return not awaits_outcome and self.race is race
+
+    # ------------------------------------ the state of the branch and its groups
 
     @property
     def is_suspended(self) -> bool:
@@ -479,7 +511,7 @@ class Branch:
             if group is not None:
                 group.failing -= 1
 
-    def _groups(self) -> Iterator[Any]:
+    def _groups(self) -> Iterator[BranchGroup]:
         """Yield the groups whose stop affects the branch, innermost first.
 
         The search ends at a branch that has received its cancel or is shielded, because its cleanup must continue.

@@ -7,6 +7,11 @@ operation of `ctx.host` may take longer to end. Such work is a *straggler*, and 
 The exception is code that is already in a cleanup, such as a `finally` block. The cancel is then *held back* until that
 cleanup has ended; see `shield.py`. The `StartBarrier` knows which stage the cancel is in, and the `CleanupClock` keeps
 these waits from using up the time for the cleanup.
+
+`Cancellation` has three sections. `Attempt.pump` drives the first: for a pending cancel, it tries
+`hold_back_for_cleanup`, and calls `deliver` if that fails or once the cleanup has ended. In the second, operations add
+their stragglers, and `Attempt.pass_boundary` waits for them with `predecessor_of` and `wait_for`. The third reports
+waits to the clock.
 """
 
 from __future__ import annotations
@@ -27,7 +32,7 @@ from osprotocol._lifecycle.positions import are_concurrent, group_of, groups_aro
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.branches import Branch, StopWait, Wait
 from osprotocol._runtime.core.claim import StepRef
-from osprotocol._runtime.core.cleanup_clock import CleanupClock
+from osprotocol._runtime.core.cleanup_clock import NOW, CleanupClock
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.outcome_queue import OutcomeQueue
 from osprotocol._runtime.core.shield import Shield, interrupted_cleanup
@@ -52,7 +57,7 @@ class Straggler:
         is_thread: the operation is a step that is still executing in a thread.
         keeps_slot: it is a thread of a run under a concurrency limit, so the run keeps its slot until the thread ends.
         on_end: called when the straggler is removed.
-        read_until: returns a fresh value for `until`, which may have been postponed; 0 if there is none.
+        read_until: returns a fresh value for `until`, which may have been postponed; `NOW` if there is none.
         waits: the waits of the successors.
     """
 
@@ -62,7 +67,7 @@ class Straggler:
     is_thread: bool = False
     keeps_slot: bool = False
     on_end: Callable[[], None] = lambda: None
-    read_until: Callable[[], int] = lambda: 0
+    read_until: Callable[[], int] = lambda: NOW
     waits: list[Wait] = field(default_factory=list)
 
 
@@ -89,9 +94,11 @@ class Cancellation:
     unfinished_cleanup: c.UnfinishedCleanup | None = None
 
     def __init__(self, journal: Journal, barrier: StartBarrier) -> None:
-        self._journal, self._claim, self._barrier, self._scheduler = journal, journal.claim, barrier, barrier.scheduler
-        # `_awaited_until` is the latest end of a wait for which `wait_for` has already restarted the cleanup clock.
-        self.is_delivered, self._awaited_until = False, 0
+        self._journal, self._claim = journal, journal.claim
+        self._barrier, self._scheduler = barrier, barrier.scheduler
+        self.is_delivered = False
+        # The latest end of a wait for which `wait_for` has already restarted the cleanup clock.
+        self._awaited_until = NOW
         self.stragglers: dict[Straggler, None] = {}
         self.draining: dict[str, Draining] = {}
         self.threads: dict[asyncio.Future[Any], StepRef] = {}
@@ -107,6 +114,8 @@ class Cancellation:
     def is_cleaning_up(self) -> bool:
         """Whether the run is cancelled, and whatever its code begins now is cleanup."""
         return self.is_delivered or self._barrier.is_cancel_held_back
+
+    # ------------------------------------------------------------- the run's cancel
 
     def update(self) -> None:
         """Hold the attempt at the `StartBarrier` for as long as its code has yet to receive the run's cancel."""
@@ -124,7 +133,7 @@ class Cancellation:
             self._scheduler.pump()
 
     def hold_back_for_cleanup(self) -> bool:
-        """Hold the pending cancel back if the code is in a cleanup that can finish, and return whether it is."""
+        """Hold the pending cancel back if the code is in a cleanup that can finish, and return whether it is held."""
         shield = Shield(self._scheduler, self._journal.history, self.clock, self.draining)
         if not shield.is_needed():
             return False
@@ -184,11 +193,15 @@ class Cancellation:
         Raises:
             BranchStopped: the branch's group is stopped while the run's cancel is held back.
         """
+        # With this marker, a replay executes the step again even though its group is stopped; see `groups.py`.
         is_awaited_in_replay = self._journal.history.markers.has(branch.position, FinishingStep())
         is_held_back = self._barrier.is_cancel_held_back
         if branch.is_stopped and is_held_back and not is_awaited_in_replay:
             raise BranchStopped  # A replay would not begin the step again either.
-        await self._scheduler.wait_on(branch, StopWait(), is_busy=not (is_held_back or self._barrier.is_halted))
+        # The cancel or the timeout is normally imminent. Behind a cleanup or undos it may take long, and the attempt
+        # must be able to become idle meanwhile.
+        may_take_long = is_held_back or self._barrier.is_halted
+        await self._scheduler.wait_on(branch, StopWait(), is_busy=not may_take_long)
         raise AssertionError("only an exception ends this wait")
 
     def lets_others_clean_up(self) -> bool:
@@ -214,6 +227,8 @@ class Cancellation:
         if has_failed and self.unfinished_cleanup is None:
             self.unfinished_cleanup = c.UnfinishedCleanup(f"it raised {summary_of(error)}", type(error).__name__)
         return has_failed
+
+    # ------------------------------------------- stopped branches, and stragglers
 
     def set_draining(self, position: str, operation: Draining | None) -> None:
         """Register the `Draining` operation that a branch waits for at a position. None removes it."""
@@ -247,13 +262,12 @@ class Cancellation:
         assert branch.task is not None
         branch.task.cancel(BRANCH_STOPPED_MESSAGE)
 
-    # ---------------------------------------------------------------- stopped work
-
     def has_concurrency_limit(self) -> bool:
         """Return whether the run or one of its ancestors holds a slot that other runs may be waiting for."""
         state: RunState | None = self._claim.state
         with suppress(Unwind):  # If the read fails, the attempt is over and the result does not matter.
             while state is not None:
+                # `line` is the queue of the run's limit. That limit may also be a mere rate, without `runs`.
                 quota = None if state.line is None else parse_policy(state.policy).quota
                 if quota is not None and quota.runs is not None:
                     return True
@@ -271,9 +285,8 @@ class Cancellation:
             straggler = Straggler(position, step_name, is_thread=True, keeps_slot=True)
         else:
             period_us = self.clock.period_us
-            straggler = Straggler(
-                position, f"step {step_name}", self._claim.owner.clock.now() + period_us, is_thread=True
-            )
+            until = self._claim.owner.clock.now() + period_us
+            straggler = Straggler(position, f"step {step_name}", until, is_thread=True)
             # Also set a timer in real time, because a test's virtual clock stands still while the attempt is busy.
             timer = self._scheduler.loop.call_later(period_us / US_PER_S, self._give_up, straggler)
             ended.add_done_callback(lambda _: timer.cancel())
@@ -290,7 +303,8 @@ class Cancellation:
         Successors wait for one cleanup period, or longer if retry delays have extended the child's own deadline.
         """
         state = self._claim.state
-        if state.children_moving + state.children_waiting == 0 or position in self._journal.history.answered:
+        unfinished_children = state.children_moving + state.children_waiting
+        if not unfinished_children or position in self._journal.history.answered:
             return
         since = self._journal.history.cancel.at or self._claim.owner.clock.now()
         straggler = Straggler(position, f"child run {name}", since + self.clock.period_us)
@@ -301,13 +315,14 @@ class Cancellation:
         self._scheduler.listen(position, lambda _: self.remove(straggler) if position in answered else None)
 
     def _end_of_wait_for(self, run_id: str, since: int) -> int:
-        """Read a child run, and return until when to wait for it; 0 if it no longer exists or has no deadline."""
+        """Read a child run, and return until when to wait for it; `NOW` if it no longer exists or has no deadline."""
         child = self._journal.read(self._claim.owner.store.loop_reader.find, run_id)
-        return 0 if child is None else self.clock.end_of_wait_for(child, since)
+        return NOW if child is None else self.clock.end_of_wait_for(child, since)
 
     def add_hosted(self, position: str) -> Straggler:
         """Add and return a straggler for an operation that hosted code has withdrawn. The caller must `remove` it."""
-        self.stragglers[straggler := Straggler(position, "a hosted operation")] = None
+        straggler = Straggler(position, "a hosted operation")
+        self.stragglers[straggler] = None
         return straggler
 
     def remove(self, straggler: Straggler) -> None:
@@ -332,10 +347,84 @@ class Cancellation:
             self._claim.warn_once(f"{text}, so it may outlast its cleanup; {advice}")
         self.remove(straggler)
 
+    def predecessor_of(self, branch: Branch) -> Straggler | None:
+        """Return a straggler that a branch's current operation has to wait for; None if there is none.
+
+        An operation does not wait for stragglers in parallel branches. Nor does it wait for itself, except for a thread
+        that is left over from an earlier try.
+        """
+        if branch.rolls_back:
+            return None  # A rollback has its own wait for the work of its block, and never gives up by itself.
+        position, stragglers = branch.position, self.stragglers
+        # An operation inside a straggler is part of that straggler's cleanup. It waits only for work that is inside the
+        # same straggler, because otherwise two stragglers could wait for each other.
+        is_nested = "." in position
+        stopped_positions = {straggler.position for straggler in stragglers} if is_nested else ()
+        scope_prefix = next((f"{group}." for group in groups_around(position) if group in stopped_positions), "")
+        for straggler in stragglers:
+            if not straggler.position.startswith(scope_prefix) or are_concurrent(position, straggler.position):
+                continue
+            if straggler.is_thread or straggler.position != position:
+                return straggler
+        return None
+
+    async def wait_for(self, branch: Branch, straggler: Straggler, outcome_queue: OutcomeQueue) -> None:
+        """Suspend a branch until a straggler has ended or its time is up. The caller then has to check again."""
+        wait, until = Wait(), straggler.until
+        straggler.waits.append(wait)
+        if until is not None:
+            next_event = self._claim.last_seen_event + 1  # Only breaks ties with outcomes at the same instant.
+            outcome_queue.add_timer(until, self._claim.state.paused_us, next_event, branch, wait)
+            if self.is_cleaning_up and until > self._awaited_until:
+                self._awaited_until = max(other.until or NOW for other in self.stragglers)
+                self._restart_clock()
+        await self._scheduler.wait_on(branch, wait)
+        if straggler in self.stragglers and (postponed_until := straggler.read_until()) > self._claim.owner.clock.now():
+            # The straggler has got more time. The caller finds it again, and continues to wait.
+            straggler.until = postponed_until
+        else:
+            self._give_up(straggler)
+
+    async def wait_before_end(self, root: Branch, outcome_queue: OutcomeQueue) -> None:
+        """Before the run ends, wait for the stragglers whose successors are in another run.
+
+        That is the next run in the queue of a concurrency limit, or the parent with its own cleanup.
+        """
+        awaits_all = self.is_cleaning_up and (self._claim.state.parent is not None or self.has_concurrency_limit())
+        while self.stragglers:
+            awaited = (candidate for candidate in self.stragglers if candidate.keeps_slot or awaits_all)
+            straggler = next(awaited, None)
+            if straggler is None:
+                return
+            try:
+                await self.wait_for(root, straggler, outcome_queue)
+            # The run's cancel may arrive during this wait, and must not cut it short.
+            except asyncio.CancelledError:
+                if self._claim.is_over or not self.is_delivered:
+                    raise
+
+    async def wait_for_threads_after_timeout(self) -> None:
+        """Record the timeout of a run under a concurrency limit, and wait for the run's threads to end.
+
+        The recorded timeout keeps the code from starting anything more. The run must not fail before its threads have
+        ended, because that would free its slot while they are still executing.
+        """
+        self._journal.write_buffer.require_format(STABLE_REPLAY)
+        self._journal.write_buffer.send(c.RecordTimeout(self._claim.epoch))
+        straggler_positions = {straggler.position for straggler in self.stragglers}
+        for ended, (name, position) in self.threads.items():
+            if position not in straggler_positions:
+                self.add_thread(position, name, ended)
+        root_task = None if self._scheduler.root is None else self._scheduler.root.task
+        while self.threads and root_task is not None and not root_task.done():
+            await asyncio.wait((*self.threads, root_task), return_when=asyncio.FIRST_COMPLETED)
+
+    # ------------------------------------------------------------ the cleanup clock
+
     def _restart_clock(self) -> None:
         """Restart the cleanup clock, so that its period begins when the wait for the current stragglers ends."""
         abandoned_step = next((straggler.description for straggler in self.stragglers if straggler.keeps_slot), None)
-        until = max((straggler.until or 0 for straggler in self.stragglers), default=0)
+        until = max((straggler.until or NOW for straggler in self.stragglers), default=NOW)
         self.clock.restart(until, abandoned_step)
 
     @contextmanager
@@ -361,7 +450,7 @@ class Cancellation:
         The step may be part of a cleanup, or become part of one meanwhile. A cleanup gets a full period after the wait,
         even if the run's own steps were holding the slots.
         """
-        has_turn = False
+        has_turn = False  # Whether the wait has ended normally, and the step may begin.
         try:
             with self._scheduler.waiting_for_limit(branch):
                 yield
@@ -381,73 +470,3 @@ class Cancellation:
             if is_cleanup_queued and not self.clock.is_stopped:
                 self.clock.stop()
         self._journal.eviction.linger_or_park()
-
-    def predecessor_of(self, branch: Branch) -> Straggler | None:
-        """Return a straggler that a branch's current operation has to wait for; None if there is none.
-
-        An operation does not wait for stragglers in parallel branches. Nor does it wait for itself, except for a thread
-        that is left over from an earlier try.
-        """
-        if branch.rolls_back:
-            return None  # A rollback has its own wait for the work of its block, and never gives up by itself.
-        position, stragglers = branch.position, self.stragglers
-        # An operation inside a straggler is part of that straggler's cleanup. It waits only for work that is inside the
-        # same straggler, because otherwise two stragglers could wait for each other.
-        stopped_positions = {straggler.position for straggler in stragglers} if "." in position else ()
-        scope_prefix = next((f"{group}." for group in groups_around(position) if group in stopped_positions), "")
-        candidates = (
-            straggler
-            for straggler in stragglers
-            if straggler.position.startswith(scope_prefix) and not are_concurrent(position, straggler.position)
-        )
-        return next(
-            (straggler for straggler in candidates if straggler.is_thread or straggler.position != position), None
-        )
-
-    async def wait_for(self, branch: Branch, straggler: Straggler, outcome_queue: OutcomeQueue) -> None:
-        """Suspend a branch until a straggler has ended or its time is up. The caller then has to check again."""
-        wait, until = Wait(), straggler.until
-        straggler.waits.append(wait)
-        if until is not None:
-            outcome_queue.add_timer(until, self._claim.state.paused_us, self._claim.last_seen_event + 1, branch, wait)
-            if self.is_cleaning_up and until > self._awaited_until:
-                self._awaited_until = max(other.until or 0 for other in self.stragglers)
-                self._restart_clock()
-        await self._scheduler.wait_on(branch, wait)
-        if straggler in self.stragglers and (postponed_until := straggler.read_until()) > self._claim.owner.clock.now():
-            # The straggler has got more time. The caller finds it again, and continues to wait.
-            straggler.until = postponed_until
-        else:
-            self._give_up(straggler)
-
-    async def wait_before_end(self, root: Branch, outcome_queue: OutcomeQueue) -> None:
-        """Before the run ends, wait for the stragglers whose successors are in another run.
-
-        That is the next run in the queue of a concurrency limit, or the parent with its own cleanup.
-        """
-        awaits_all = self.is_cleaning_up and (self._claim.state.parent is not None or self.has_concurrency_limit())
-        while straggler := next(
-            (candidate for candidate in self.stragglers if candidate.keeps_slot or awaits_all), None
-        ):
-            try:
-                await self.wait_for(root, straggler, outcome_queue)
-            # The run's cancel may arrive during this wait, and must not cut it short.
-            except asyncio.CancelledError:
-                if self._claim.is_over or not self.is_delivered:
-                    raise
-
-    async def wait_for_threads_after_timeout(self) -> None:
-        """Record the timeout of a run under a concurrency limit, and wait for the run's threads to end.
-
-        The recorded timeout keeps the code from starting anything more. The run must not fail before its threads have
-        ended, because that would free its slot while they are still executing.
-        """
-        self._journal.write_buffer.require_format(STABLE_REPLAY)
-        self._journal.write_buffer.send(c.RecordTimeout(self._claim.epoch))
-        straggler_positions = {straggler.position for straggler in self.stragglers}
-        for ended, (name, position) in self.threads.items():
-            if position not in straggler_positions:
-                self.add_thread(position, name, ended)
-        root_task = None if self._scheduler.root is None else self._scheduler.root.task
-        while self.threads and root_task is not None and not root_task.done():
-            await asyncio.wait((*self.threads, root_task), return_when=asyncio.FIRST_COMPLETED)

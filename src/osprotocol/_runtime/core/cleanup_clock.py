@@ -1,11 +1,26 @@
 """Tracks the time that a cancelled run has for its cleanup, and excludes the waits that must not use it up.
 
-A cancelled run gets one *period* (``graceful_timeout_ms``) to clean up, and is cut off at a deadline that is stored
-with the run. Waiting for stopped work, for a free slot or for a step's retry is not the cleanup's fault, so
-`Cancellation` uses this clock to postpone the deadline.
+A cancelled run gets one *period* (``graceful_timeout_ms``) to clean up. Waiting for work that the cancel has stopped,
+for a free slot or for a step's retry is not the cleanup's fault, so `Cancellation` reports such waits to this clock.
 
-If the cancel finds the code already in a cleanup, such as a `finally` block, that code is *shielded* (see `shield.py`).
-It gets a period of its own, and the period of the cancel's handlers follows.
+The clock ends nothing itself. It moves three deadlines, on which others act:
+
+1. The *stored deadline*, `RunState.cancel_deadline`, at which the run is cut off. `cleanup_deadline` in
+   `_lifecycle/completion.py` computes it, and lists when there is none. The clock moves it with two commands:
+   `AwaitStopped` replaces it with ``max(until, now) + period``, and `ExtendCleanup` adds to it.
+2. The *end of the shield*, `shield_ends_at`. If the cancel finds the code already in a cleanup, such as a `finally`
+   block, that code is *shielded* (see `shield.py`): it gets a period of its own, and only then receives the cancel.
+3. The *saga's deadline*, `deadline_after`. While a `ctx.saga` is open, the run has no stored deadline, because no timer
+   may end the run before its undos. `operations/sagas/supervisor.py` enforces this deadline instead.
+
+For example, with a period of 10 s and a cancel at 0 s that finds the code in a `finally` block:
+
+    at    what happens                   calls                          end of the shield  stored deadline
+    0 s   the cancel is held back        begin_shield(), restart(NOW)   10 s               20 s
+    2 s   a step waits 3 s for a retry   exclude_retry_delay(5 s)       13 s               23 s
+    6 s   the block ends                 end_shield(), restart(NOW)     none               16 s
+    7 s   a step waits for a thread      stop()                         none               a year ahead
+    9 s   the step gets the thread       restart(NOW)                   none               19 s
 """
 
 from __future__ import annotations
@@ -18,13 +33,16 @@ from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 
 NEVER_US = 365 * 86_400 * US_PER_S
-"""One year, which stands for a wait without an end."""
+"""One year, which stands for a wait without a known end. It is a number because `AwaitStopped` needs an instant."""
+NOW = 0
+"""An instant in the past. As the end of a wait, it means that the wait is over."""
 _MAX_RETRY_DELAYS_US = 3_600 * US_PER_S
 """Under the default period, the retry delays of steps do not count as cleanup time until they add up to this."""
 
 
 def _has_default_period(state: RunState) -> bool:
     """Return whether the run has the default cleanup period, and its program has not set that value explicitly."""
+    # The stored policy looks the same whether the default value was set or left out, so a flag tells the two apart.
     equals_default = parse_policy(state.policy).graceful_timeout_ms == Policy().graceful_timeout_ms
     return equals_default and not state.has_own_cleanup_timeout
 
@@ -43,14 +61,16 @@ class CleanupClock:
     """
 
     def __init__(self, scheduler: Scheduler, write_buffer: WriteBuffer) -> None:
-        self._scheduler, self._write_buffer, self._claim = scheduler, write_buffer, write_buffer.claim
+        self._scheduler = scheduler
+        self._write_buffer = write_buffer
+        self._claim = write_buffer.claim
         self.period_us = parse_policy(write_buffer.claim.state.policy).graceful_timeout_ms * US_PER_MS
         self._delays_left_us = _allowed_delays_us(write_buffer.claim.state)
-        self._delayed_until = 0
-        """The end of the last retry delay that was excluded from the period."""
-        self._restarted_at = 0
-        """The instant from which `restart` last made the time count. It is far in the future while the clock is
-        stopped."""
+        """How much more retry delay may be excluded. The shielded code and the cancel's handlers share this amount."""
+        self._delayed_until = NOW
+        """The end of the last retry delay that was excluded. No time counts before this instant."""
+        self._period_begins_at = NOW
+        """When the period of the cancel's handlers begins, according to the last `restart`."""
         self.shield_ends_at: int | None = None
         self._shield_timer: Timer | None = None
 
@@ -63,56 +83,69 @@ class CleanupClock:
     def is_timing_shield(self) -> bool:
         """Whether the period of shielded code has begun and not ended.
 
-        Unlike `StartBarrier.is_cancel_held_back`, this becomes false when the workflow's code ends, so that no timer
-        outlasts the attempt.
+        This becomes false when the workflow's code ends, so that no timer outlasts the attempt. The similar
+        `StartBarrier.is_cancel_held_back` stays true then.
         """
         return self.shield_ends_at is not None
 
     @property
     def is_stopped(self) -> bool:
-        """Whether the last `restart` was for a wait without an end."""
-        return self._restarted_at > self._claim.owner.clock.now() + NEVER_US // 2
+        """Whether no time counts until the next `restart`: after `stop`, or a `restart` with an abandoned step."""
+        # Both put the beginning of the period `NEVER_US` ahead. Compare with half of that, since time has passed.
+        return self._period_begins_at > self._claim.owner.clock.now() + NEVER_US // 2
 
     def stop(self) -> None:
-        """Count no time until the next `restart`."""
+        """Count no time until the next `restart`, by reporting a wait that ends in a year."""
         self.restart(self._claim.owner.clock.now() + NEVER_US)
 
     def deadline_after(self, since: int) -> int:
-        """Return the deadline of a cleanup that began at `since`, allowing for restarts and retry delays.
+        """Return the saga's deadline for a cleanup that began at `since`.
 
-        Use this while a `ctx.saga` is open, because the run has no stored deadline then.
+        A restart begins a full period. So does the end of a retry delay, which only extends the other two deadlines.
         """
-        return max(since, self._restarted_at, self._delayed_until) + self.period_us
+        return max(since, self._period_begins_at, self._delayed_until) + self.period_us
 
     def begin_shield(self) -> None:
-        """Start the period of the shielded code. Call `restart` afterward, to postpone the stored deadline too."""
+        """Start the period of the shielded code.
+
+        Call `restart` next, with the current waits. It moves the shield behind those waits, and the stored deadline
+        behind the shield.
+        """
         self._end_shield_at(self._claim.owner.clock.now() + self.period_us)
 
     def end_shield(self) -> None:
-        """End the period of the shielded code, and forget the retry delays that extended it."""
+        """End the period of the shielded code. If the run continues, call `restart` next, for the cancel's handlers."""
         self._end_shield_at(None)
-        self._delayed_until = 0
+        self._delayed_until = (
+            NOW  # The cancel interrupts a retry delay that is under way, so nothing waits for its end.
+        )
 
     def restart(self, until: int, abandoned_step: str | None = None) -> None:
-        """Give the cleanup a full period again after a wait, and store the new deadline.
+        """Give the cleanup a full period again after a wait, and replace the stored deadline.
 
         Args:
-            until: when the wait ends. An instant in the past, such as 0, begins the period now.
+            until: when the wait ends. An instant in the past, such as `NOW`, begins the period at once.
             abandoned_step: the name of a step whose thread is still executing and keeps the run's slot under a
-                concurrency limit. The time then does not count until the next restart.
+                concurrency limit. The run then shows that name, and has no stored deadline until the next restart.
         """
-        until = max(until, self._delayed_until)
-        # The shielded code gets the new period. The stored deadline follows one period later, for the cancel's
-        # handlers.
+        waits_for_thread = abandoned_step is not None
+        wait_ends_at = max(until, self._delayed_until)
         if self.is_timing_shield:
-            period_us = self.period_us if abandoned_step is None else NEVER_US
-            until = max(until, self._claim.owner.clock.now()) + period_us
-            self._end_shield_at(until)
-        self._restarted_at = max(until, self._claim.owner.clock.now()) + (0 if abandoned_step is None else NEVER_US)
-        self._write_buffer.send(c.AwaitStopped(self._claim.epoch, abandoned_step, until))
+            # The shielded code gets the new period first, and the cancel's handlers get theirs after it.
+            shield_us = NEVER_US if waits_for_thread else self.period_us
+            handlers_begin_at = max(wait_ends_at, self._claim.owner.clock.now()) + shield_us
+            self._end_shield_at(handlers_begin_at)
+        else:
+            handlers_begin_at = wait_ends_at
+        self._period_begins_at = max(handlers_begin_at, self._claim.owner.clock.now())
+        if waits_for_thread:
+            # Stop the clock in memory too. With a shield this is a second year, which means the same as one.
+            self._period_begins_at += NEVER_US
+        self._write_buffer.send(c.AwaitStopped(self._claim.epoch, step=abandoned_step, until=handlers_begin_at))
 
     def exclude_retry_delay(self, until: int) -> None:
-        """Extend the current period by a step's retry delay that ends at `until`. Overlapping delays count once."""
+        """Postpone the stored deadline and the end of the shield by a step's retry delay that ends at `until`."""
+        # Overlapping delays count once, so skip the part that an earlier delay has covered.
         since = max(self._claim.owner.clock.now(), self._delayed_until)
         delay_us = min(until - since, self._delays_left_us)
         if delay_us <= 0:
@@ -126,11 +159,11 @@ class CleanupClock:
     def end_of_wait_for(self, child: RunState, since: int) -> int:
         """Return until when to wait for a child run that was cancelled at `since`.
 
-        That is the child's own deadline, but at most one period plus the retry delays that both runs allow. The result
-        is 0 if the child has no deadline.
+        That is the child's own deadline, but at most one period after `since`. If both runs allow retry delays, that
+        bound is longer by the smaller allowance. The result is `NOW` if the child has no deadline.
         """
         delays_us = min(_allowed_delays_us(self._claim.state), _allowed_delays_us(child))
-        return min(child.cancel_deadline or 0, since + self.period_us + delays_us)
+        return min(child.cancel_deadline or NOW, since + self.period_us + delays_us)
 
     def _end_shield_at(self, at: int | None) -> None:
         """Set `shield_ends_at`, and schedule a `pump` for that instant, which delivers the cancel. None clears both."""

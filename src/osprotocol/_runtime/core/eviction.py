@@ -4,6 +4,15 @@ A run that only waits should not occupy a worker. When nothing can execute, the 
 case an answer arrives quickly. Then the run is parked: the worker releases its claim, and either unwinds the code or
 keeps it as a warm copy. An attempt can also *leave*, which gives up the run and unwinds the code at once, or be
 *fenced*, which unwinds the code because the claim is already lost. `phases.py` lists the phases that result.
+
+    method           when                                   does it release the run?     what happens to the code
+    linger_or_park   nothing can run or be delivered        after the linger time        as in `park`
+    park             the linger time is over                if the attempt is idle       stays warm if possible
+    park_now         the run has to leave, idle or not      yes                          is unwound
+    leave            the caller has its own last command    as that command says         is unwound
+    fence            the claim is lost                      no, it writes nothing        is unwound
+
+To *unwind* the code is to raise `Unwind` in each of its branches. `activate` ends the lingering.
 """
 
 from __future__ import annotations
@@ -46,13 +55,11 @@ class Eviction:
     def __init__(
         self, barrier: StartBarrier, write_buffer: WriteBuffer, cursor: ReplayCursor, pending_work: PendingWork
     ) -> None:
-        self._claim, self.scheduler, self._barrier, self._write_buffer, self._cursor = (
-            write_buffer.claim,
-            barrier.scheduler,
-            barrier,
-            write_buffer,
-            cursor,
-        )
+        self._claim = write_buffer.claim
+        self.scheduler = barrier.scheduler
+        self._barrier = barrier
+        self._write_buffer = write_buffer
+        self._cursor = cursor
         self.pending_work = pending_work
         write_buffer.claim.on_lost(self.fence)
 
@@ -61,9 +68,9 @@ class Eviction:
         self.progress = self.progress or MapProgress(self._write_buffer, self._cursor)
         return self.progress
 
-    def set_verdict_pending(self, subject: Literal["cancel", "timeout"], is_judging: bool) -> None:
+    def set_verdict_pending(self, subject: Literal["cancel", "timeout"], is_pending: bool) -> None:
         """Note that the worker begins or finishes deciding about the run's cancel or timeout."""
-        self.pending_verdicts = self.pending_verdicts | {subject} if is_judging else self.pending_verdicts - {subject}
+        self.pending_verdicts = self.pending_verdicts | {subject} if is_pending else self.pending_verdicts - {subject}
 
     @property
     def is_ending(self) -> bool:
@@ -83,11 +90,13 @@ class Eviction:
         state, owner = claim.state, claim.owner
         due_at = min((at for at in (wake_at, timeout_at(state)) if at is not None), default=None)
         is_due = due_at is not None and due_at <= owner.clock.now()
-        if (not barrier.is_paused and (has_ready_work or is_due)) or barrier.holds == {"timeout"}:
+        if (has_ready_work or is_due) and not barrier.is_paused:
             return  # The outcome or the timeout is handled as soon as the event loop gets to it.
+        if barrier.holds == {"timeout"}:
+            return  # The worker is about to handle the timeout.
         # A run with paused children is parked at once, because that stops the clock of its timeout.
         may_linger = owner.linger_s > 0 and state.children_paused_at is None
-        if barrier.holds & {"shutdown", "queue"}:
+        if barrier.holds & {"shutdown", "queue"}:  # The run must leave this worker, or its queue is paused.
             self.park_now()
         elif may_linger or self._must_stay_for_cleanup():
             waits_for_others = self.scheduler.awaited_requests or state.open_requests or state.children_waiting
@@ -176,9 +185,11 @@ class Eviction:
     def _warn_of_timers(self) -> None:
         """Warn of each wait inside `asyncio.timeout` or `asyncio.wait_for`, whose timer cannot wake a parked run."""
         code_by_branch = self.scheduler.suspended_code_by_branch
+        # Only the user's code can have such a timer: that of the root, of branches with `code`, and of hosted tasks.
         coroutines: list[Any] = [code for branch, code in code_by_branch.items() if branch.group is None or branch.code]
         for branch in code_by_branch:
-            coroutines += () if branch.hosted is None else (task.get_coro() for task in branch.hosted.tasks)
+            if branch.hosted is not None:
+                coroutines.extend(task.get_coro() for task in branch.hosted.tasks)
         for coroutine in filter(waits_with_timer, coroutines):
             text = f"the asyncio timeout around the wait at {await_location(coroutine)} cannot wake a parked run"
             self._claim.warn_once(f"{text}; use timeout= of the wait, or ctx.first with ctx.sleep")
@@ -189,7 +200,8 @@ class Eviction:
         If the code can continue, the run is claimable as soon as nothing holds it. With `keeps_place`, workers claim it
         before newer runs.
         """
-        self.leave(self._release_command()._replace(keeps_place=True) if keeps_place else self._release_command())
+        command = self._release_command()
+        self.leave(command._replace(keeps_place=True) if keeps_place else command)
 
     def _release_command(self) -> c.Yield:
         """Return the command that releases the run, and says when it must be claimed again."""
@@ -217,9 +229,10 @@ class Eviction:
 
     def fence(self) -> None:
         """Unwind the code without further writes, because this worker no longer owns the run."""
-        self._unwind("fence", None, None)
+        self._unwind("fence", command=None, done=None)
 
     def _unwind(self, trigger: Trigger, command: c.Command | None, done: Callable[[Operation], None] | None) -> None:
+        """Implement `leave` and `fence`. Whatever needs the claim is written before the `command` that gives it up."""
         claim, scheduler = self._claim, self.scheduler
         if claim.is_over:
             return

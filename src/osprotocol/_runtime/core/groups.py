@@ -5,8 +5,12 @@ operation of a branch's code, and turns the stop into exactly one `CancelledErro
 cleanup. An operation that is already part of a cleanup, such as a step in a `finally` block, is *shielded* and
 continues.
 
-Where the code is gets read from its frames (`_introspection/cleanup.py`). These rules differ between releases, and a
-replay has to stop each branch as its first pass did. So several functions check which release recorded the stop.
+The code's frames show which blocks it is in (`_introspection/cleanup.py`). `branches.py` has a table of the stages of a
+stopped branch.
+
+A replay has to stop each branch as its first pass did, and earlier releases had other rules. The last section of this
+file has those. A change of the rules needs the same: a new format (`_lifecycle/formats.py`), and the old rule for old
+records.
 """
 
 from __future__ import annotations
@@ -50,39 +54,17 @@ def stop_group(attempt: Attempt, group: BranchGroup, only: Branch | None = None)
         attempt.worker.processes.stop_losers()
 
 
-def _stop_effect_for(attempt: Attempt, branch: Branch) -> StopEffect:
-    """Return whether a stopped branch's operation continues, and whether its code has to receive the cancel.
-
-    The answer depends on what the surrounding `except` clauses catch. Releases up to 0.5.0 judged a clause by the
-    spelling of its class name, instead of resolving the name, and the stops that they recorded replay in that way.
-    Where the two methods disagree about a new stop, a marker records that the names were resolved.
-    """
-    resolved = _stop_effect_from_frames(branch, by_spelling=False)
-    spelled = _stop_effect_from_frames(branch, by_spelling=True)
-    if resolved == spelled or attempt.claim.is_over or _was_stopped_by_spelling(attempt, branch.position):
-        return spelled
-    attempt.write_buffer.require_format(FINISHED_WORK)
-    # The format is not enough, because the records that a retry inherits have none.
-    attempt.journal.mark(branch.position, ResolvedClauses())
-    return resolved
-
-
 def _stop_effect_from_frames(branch: Branch, *, by_spelling: bool) -> StopEffect:
-    """Return the effect of a stop, according to the `try` and `with` blocks in which a branch's code is suspended."""
+    """Return the effect of a stop, according to the `try` and `with` blocks in which a branch's code is suspended.
+
+    `by_spelling` judges `except` clauses as releases up to 0.5.0 did; see `_stop_effect_for`.
+    """
     frames = list(frames_of(branch.code))
     # In a `try` block that has a `finally` block, a step that was already called returns its result, as it did in
     # earlier releases.
     if branch.may_be_shielded and (is_in_cleanup(frames) or is_before_finally(frames, by_spelling=by_spelling)):
         return StopEffect(is_shielded=True, handles_cancel=False)
     return StopEffect(is_shielded=False, handles_cancel=handles_cancel(branch.code, by_spelling=by_spelling))
-
-
-def _was_stopped_by_spelling(attempt: Attempt, position: str) -> bool:
-    """Return whether the stop at a position is being replayed, and was recorded by a release up to 0.5.0."""
-    history, cause = attempt.history, attempt.cursor.last_delivered
-    is_replayed = not attempt.journal.has_new_outcome and history.has_passed(position)
-    has_new_cause = cause is not None and cause.format >= FINISHED_WORK
-    return is_replayed and not has_new_cause and not history.markers.has(position, ResolvedClauses())
 
 
 def _end_wait(attempt: Attempt, branch: Branch) -> None:
@@ -123,25 +105,6 @@ def _keep_step_through_crash(attempt: Attempt, branch: Branch) -> None:
             branch.let_step_finish()
 
 
-def _cleans_up(attempt: Attempt, group: BranchGroup) -> bool:
-    """Return whether the branches of a group that is being stopped may run their cleanup.
-
-    Releases up to 0.2.0 stopped branches without a cleanup. If such a release first stopped this group, the result is
-    False, because the cleanup must not run late in a replay.
-    """
-    history = attempt.history
-    if not history.recorded or history.markers.has_cleanup_in(group.position):
-        return True
-    # With sagas, the format of the cause proves nothing. The records that a retry inherits look as old as 0.2.0, and
-    # the retry has dropped the cleanup markers of the sagas that it begins again.
-    cause = attempt.cursor.last_delivered if attempt.sagas is None else None
-    is_cause_in_group = cause is not None and cause.position.startswith(f"{host_of(group.position) or group.position}.")
-    is_old_stop = (
-        cause is not None and is_cause_in_group and cause.format < STABLE_REPLAY and not attempt.journal.has_new_outcome
-    )
-    return not (is_old_stop or history.has_passed(next_position(group.position)))
-
-
 def _may_begin(attempt: Attempt, branch: Branch) -> bool:
     """Return whether a stopped branch may begin the step that it is calling, because the step is part of a cleanup."""
     frames = list(frames_of_branch())
@@ -149,14 +112,10 @@ def _may_begin(attempt: Attempt, branch: Branch) -> bool:
         return True
     if not is_before_finally(frames, by_spelling=True):
         return False
+    # The code is in a `try` statement whose `finally` block is still to come.
     if is_in_handler(frames):
         return True  # The branch received its step's failure instead of a cancel, and may be compensating for it.
-    # Releases up to 0.4.0 also began the remaining steps of the `try` block. Replay those that they recorded. Otherwise
-    # skip the step, and keep their workers from the run.
-    has_begun = next_position(branch.position) in attempt.history.recorded
-    if not has_begun:
-        attempt.write_buffer.require_format(STOPPED_WORK)
-    return has_begun
+    return _replays_rest_of_try_block(attempt, branch)
 
 
 async def cancellable(attempt: Attempt, branch: Branch, name: str, operation: Coroutine[Any, Any, Any]) -> Any:
@@ -174,7 +133,7 @@ async def cancellable(attempt: Attempt, branch: Branch, name: str, operation: Co
     """
     try:
         value = await branch.perform(operation, is_shielded=branch.may_be_shielded and _may_begin(attempt, branch))
-    except BranchStopped:
+    except BranchStopped:  # The stop has interrupted the operation, or kept it from beginning.
         if not branch.may_clean_up:
             raise
     except (Exception, asyncio.CancelledError) as error:
@@ -185,10 +144,78 @@ async def cancellable(attempt: Attempt, branch: Branch, name: str, operation: Co
     else:
         if not branch.handles_cancel:
             if attempt.cursor.continue_positions and attempt.cursor.is_beside_continue(branch.position):
-                text = f"a branch got the result of {name} after another had called ctx.continue_with"
-                advice = "handle calls and messages in one loop, and end the chapter there"
-                consequence = f"chapter {attempt.history.chapter + 1} lacks what it did with it"
-                attempt.claim.warn_once(f"{text}, so {consequence}; {advice}")
+                _warn_of_result_after_continue(attempt, name)
             return value
+    # The cancel takes the place of `BranchStopped`, or of the result. It is raised out here to have no context.
     attempt.cancellation.begin_cleanup(branch)
     raise asyncio.CancelledError(BRANCH_STOPPED_MESSAGE)
+
+
+def _warn_of_result_after_continue(attempt: Attempt, name: str) -> None:
+    """Warn that a branch receives the result of the operation `name` after a sibling has ended the chapter."""
+    text = f"a branch got the result of {name} after another had called ctx.continue_with"
+    advice = "handle calls and messages in one loop, and end the chapter there"
+    consequence = f"chapter {attempt.history.chapter + 1} lacks what it did with it"
+    attempt.claim.warn_once(f"{text}, so {consequence}; {advice}")
+
+
+# ------------------------------------------------- stops that earlier releases recorded
+
+
+def _cleans_up(attempt: Attempt, group: BranchGroup) -> bool:
+    """Return whether the branches of a group that is being stopped may run their cleanup.
+
+    Releases up to 0.2.0 stopped branches without a cleanup. If such a release first stopped this group, the result is
+    False, because the cleanup must not run late in a replay.
+    """
+    history = attempt.history
+    if not history.recorded or history.markers.has_cleanup_in(group.position):
+        return True
+    # The *cause* is the replayed outcome that stops the group.
+    # With sagas, the format of the cause proves nothing. The records that a retry inherits look as old as 0.2.0, and
+    # the retry has dropped the cleanup markers of the sagas that it begins again.
+    cause = attempt.cursor.last_delivered if attempt.sagas is None else None
+    if cause is not None and cause.format < STABLE_REPLAY and not attempt.journal.has_new_outcome:
+        # In hosted code, each operation is a group of its own, and any outcome in the same host can stop it.
+        scope = host_of(group.position) or group.position
+        if cause.position.startswith(f"{scope}."):
+            return False  # An old release recorded the outcome that stops the group.
+    # If the journal continues after the group without a cleanup marker, the first pass ran no cleanup.
+    return not history.has_passed(next_position(group.position))
+
+
+def _replays_rest_of_try_block(attempt: Attempt, branch: Branch) -> bool:
+    """Return whether a stopped branch begins a further step of a `try` block that has a `finally` block.
+
+    Today it does not. Releases up to 0.4.0 did, so the steps that they recorded are replayed. A False result raises the
+    run's format, which keeps their workers from the run.
+    """
+    has_begun = next_position(branch.position) in attempt.history.recorded
+    if not has_begun:
+        attempt.write_buffer.require_format(STOPPED_WORK)
+    return has_begun
+
+
+def _stop_effect_for(attempt: Attempt, branch: Branch) -> StopEffect:
+    """Return whether a stopped branch's operation continues, and whether its code has to receive the cancel.
+
+    The answer depends on what the surrounding `except` clauses catch. Releases up to 0.5.0 judged a clause by the
+    spelling of its class name, instead of resolving the name, and the stops that they recorded replay in that way.
+    Where the two methods disagree about a new stop, a marker records that the names were resolved.
+    """
+    resolved = _stop_effect_from_frames(branch, by_spelling=False)
+    spelled = _stop_effect_from_frames(branch, by_spelling=True)
+    if resolved == spelled or attempt.claim.is_over or _was_stopped_by_spelling(attempt, branch.position):
+        return spelled
+    attempt.write_buffer.require_format(FINISHED_WORK)
+    # The format is not enough, because the records that a retry inherits have none.
+    attempt.journal.mark(branch.position, ResolvedClauses())
+    return resolved
+
+
+def _was_stopped_by_spelling(attempt: Attempt, position: str) -> bool:
+    """Return whether the stop at a position is being replayed, and was recorded by a release up to 0.5.0."""
+    history, cause = attempt.history, attempt.cursor.last_delivered
+    is_replayed = not attempt.journal.has_new_outcome and history.has_passed(position)
+    has_new_cause = cause is not None and cause.format >= FINISHED_WORK
+    return is_replayed and not has_new_cause and not history.markers.has(position, ResolvedClauses())

@@ -8,6 +8,9 @@ The order matters most in a *race* (`ctx.first`), where it picks the winner. The
 happened the last outcome was delivered, and it must not count against that outcome's branch. For example, an answer
 arrives at 10:00, a competing timer ends at 10:05, and a worker claims the run at 11:00. The lag is one hour, so a
 one-minute step after the answer counts as ending at 10:01, and still beats the timer.
+
+Three methods implement that. `_note_lag` measures the lag at each delivery. `await_turn` dates the end of a step back
+by the lag. `_wait_for_lag_first` keeps the timer of the example back until 11:05, while the step could still beat it.
 """
 
 from __future__ import annotations
@@ -46,12 +49,12 @@ class Moment(NamedTuple):
     is_early: bool = False
 
 
-class _Item(NamedTuple):
+class _Queued(NamedTuple):
     """An entry of the queue: an outcome, or a timer that becomes an outcome when it ends.
 
     Attributes:
-        number: the order in which items were added. It is unique, so a comparison never reaches the later fields.
-        entry: the record to append when the item is delivered; None if it needs none.
+        number: the order in which the outcomes were added. It is unique, so a comparison never reaches the later fields.
+        entry: the journal record to append when the outcome is delivered; None if it needs none.
         value: the value with which the `wait` is resolved.
         until: for a timer, when it would end if the run were not paused later.
         paused_us: for a timer, the run's total pause time when the timer was set.
@@ -89,14 +92,14 @@ class OutcomeQueue:
         journal.eviction.pending_work.watch(self)
         self._numbers = itertools.count()
         # Two heaps: the timers, and all other outcomes.
-        self._timers: list[_Item] = []
-        self._arrived: list[_Item] = []
+        self._timers: list[_Queued] = []
+        self._arrived: list[_Queued] = []
         # The waits of branches that already have an outcome, and only wait for their turn to record it.
         self._turn_waits: set[Wait] = set()
         # The waits for child runs that have lost a race, each with that race.
         self._race_by_withdrawn_wait: dict[Wait, BranchGroup | None] = {}
         self._alarm: _Alarm | None = None
-        # Every outcome that was stored up to this instant is known to this process; see `_must_check_store`.
+        # Every outcome that was stored up to this instant is known to this process; see `_check_store_first`.
         self._checked_at = 0
 
     # ----------------------------------------------------------------------- adding
@@ -104,8 +107,9 @@ class OutcomeQueue:
     def add(self, moment: Moment, branch: Branch, wait: Wait, entry: c.Entry | None, value: Any) -> None:
         """Add an outcome that a branch waits for. On delivery, `entry` is recorded and `wait` receives `value`."""
         # The end of a withdrawn child run sorts first, because its time must not affect the race.
-        moment = Moment(0, is_early=True) if wait in self._race_by_withdrawn_wait else moment
-        heapq.heappush(self._arrived, _Item(moment, next(self._numbers), branch, wait, entry, value))
+        if wait in self._race_by_withdrawn_wait:
+            moment = Moment(0, is_early=True)
+        heapq.heappush(self._arrived, _Queued(moment, next(self._numbers), branch, wait, entry, value))
 
     def add_timer(
         self,
@@ -130,17 +134,20 @@ class OutcomeQueue:
             entry: the record to append when the timer ends, if any.
             is_retry: whether the timer is a retry delay, which a person can skip.
         """
-        item = _Item(Moment(until, event), next(self._numbers), branch, wait, entry, None, until, paused_us, is_retry)
-        heapq.heappush(self._timers, self._shifted(item))
+        timer = _Queued(
+            Moment(until, event), next(self._numbers), branch, wait, entry, None, until, paused_us, is_retry
+        )
+        heapq.heappush(self._timers, self._shifted(timer))
 
     def shift_timers(self) -> None:
         """Recalculate when the timers end, after a pause has ended or retry delays were skipped."""
         # A sorted list is a valid heap.
         self._timers = sorted(map(self._shifted, self._timers))
 
-    def _shifted(self, timer: _Item) -> _Item:
+    def _shifted(self, timer: _Queued) -> _Queued:
         """Return a timer with its end adjusted for pauses and skipped delays, and store that end in its wait."""
         shifts, until, paused_us = self._journal.history.timer_shifts, timer.until, timer.paused_us
+        # Add all pauses since the timer was set, and then take back those that came too late.
         ends_at = until + self._claim.state.paused_us - paused_us
         for paused_at, resumed_at in reversed(shifts.pauses):
             if ends_at <= resumed_at:  # The timer was already due before this pause, so the pause does not postpone it.
@@ -157,17 +164,18 @@ class OutcomeQueue:
         The race still waits for the child run to end, but the time of that end does not affect the order.
         """
         self._race_by_withdrawn_wait[wait] = branch.race
-        for item in [item for item in self._arrived if item.wait is wait]:
-            self._arrived.remove(item)
+        # If the child's end is already queued, add it again, so that it sorts first.
+        for queued in [queued for queued in self._arrived if queued.wait is wait]:
+            self._arrived.remove(queued)
             heapq.heapify(self._arrived)
-            self.add(item.moment, branch, wait, item.entry, item.value)
+            self.add(queued.moment, branch, wait, queued.entry, queued.value)
 
     async def await_turn(self, branch: Branch, race: BranchGroup, outcome: c.Entry) -> None:
         """Suspend a branch whose step has ended in a race, until all earlier outcomes are in the journal.
 
         If the wait is interrupted, the step's `outcome` is added to the journal as a late outcome.
         """
-        # Nothing can precede the step if no answer is awaited, no read is in flight and no item is due.
+        # Nothing can precede the step if no answer is awaited, no read is in flight and nothing is due.
         if not (self._scheduler.answer_handlers or self._scheduler.pending_lookups or self._next_due()):
             return
         # In a race that lags, the step counts as having ended earlier by that lag.
@@ -211,9 +219,10 @@ class OutcomeQueue:
         timer = _peek(self._timers)
         return None if timer is None else timer.moment.at
 
-    def _next_due(self) -> _Item | None:
-        """Return the earliest item that is due, without removing it; None if no item is due."""
-        arrived, timer = _peek(self._arrived), _peek(self._timers) if self._timers else None
+    def _next_due(self) -> _Queued | None:
+        """Return the earliest outcome that is due, without removing it; None if nothing is due."""
+        arrived = _peek(self._arrived)
+        timer = _peek(self._timers) if self._timers else None
         if timer is None or timer.moment.at > self._clock.now():
             return arrived
         return timer if arrived is None else min(arrived, timer)
@@ -221,8 +230,8 @@ class OutcomeQueue:
     def deliver_next(self) -> bool:
         """Record the outcomes that are due, queue them for their branches, and return whether there were any.
 
-        Call this only while all branches are suspended. If it runs out of due items, it schedules a `pump` for the next
-        timer.
+        Call this only while all branches are suspended. If it runs out of due outcomes, it schedules a `pump` for the
+        next timer.
         """
         has_delivered = False
         if self._barrier.is_paused and not self._turn_waits:
@@ -230,63 +239,75 @@ class OutcomeQueue:
             return False
         remaining = _MAX_BATCH_SIZE
         # A read that is still in flight may produce an earlier outcome.
-        while not self._scheduler.pending_lookups and (item := self._next_due()) is not None:
-            race = item.branch.race
+        while not self._scheduler.pending_lookups and (queued := self._next_due()) is not None:
+            race = queued.branch.race
             # An outcome in a race is delivered alone, and only once no earlier outcome can still turn up.
             if race is not None and (
-                has_delivered or self._must_check_store(item) or self._must_wait_for_lag(item, race)
+                has_delivered or self._check_store_first(queued) or self._wait_for_lag_first(queued, race)
             ):
                 return has_delivered
-            heapq.heappop(self._arrived if self._arrived and self._arrived[0] is item else self._timers)
-            self._deliver(item, race)
-            has_delivered, remaining = True, remaining - 1
-            if race is not None or item.wait in self._turn_waits or self._claim.is_over or not remaining:
+            has_arrived = self._arrived and self._arrived[0] is queued
+            heapq.heappop(self._arrived if has_arrived else self._timers)
+            self._deliver(queued, race)
+            has_delivered = True
+            remaining -= 1
+            # A branch that competes, or has to record its own outcome, must run before anything later is recorded.
+            if race is not None or queued.wait in self._turn_waits or self._claim.is_over or not remaining:
                 return True
         if self._timers or self._alarm:
             self._set_alarm(None if self._scheduler.pending_lookups else self.wake_at)
         return has_delivered
 
-    def _deliver(self, item: _Item, race: BranchGroup | None) -> None:
-        """Record an item's outcome and queue it, or resume a branch that records its own outcome."""
-        if self._race_by_withdrawn_wait.pop(item.wait, None) is None and race is not None:
-            self._note_lag(item, race)
+    def _deliver(self, queued: _Queued, race: BranchGroup | None) -> None:
+        """Record an outcome and pass it to the scheduler, or resume a branch that records its own outcome."""
+        was_withdrawn = self._race_by_withdrawn_wait.pop(queued.wait, None) is not None
+        if race is not None and not was_withdrawn:
+            self._note_lag(queued, race)
         self._journal.eviction.activate()
-        if item.wait in self._turn_waits:
-            self._scheduler.resolve(item.wait)
+        if queued.wait in self._turn_waits:
+            self._scheduler.resolve(queued.wait)
             return
         with contextlib.suppress(Unwind):  # Recording the outcome may stop the run.
-            self._journal.deliver(item.wait, item.value, item.entry)
+            self._journal.deliver(queued.wait, queued.value, queued.entry)
 
-    def _note_lag(self, item: _Item, race: BranchGroup) -> None:
+    def _note_lag(self, queued: _Queued, race: BranchGroup) -> None:
         """Store how late an outcome is delivered, so that the delay does not count against the rest of its branch."""
-        branch, (happened_at, event, _, is_early) = item.branch, item.moment
+        branch = queued.branch
+        happened_at, event, _, is_early = queued.moment
         pauses = self._journal.history.timer_shifts.pauses
         # An outcome that arrived during a pause counts from the end of that pause.
-        happened_at = next(
-            (pause_ended_at for paused_at, pause_ended_at in pauses if paused_at <= happened_at < pause_ended_at),
-            happened_at,
-        )
+        for paused_at, resumed_at in pauses:
+            if paused_at <= happened_at < resumed_at:
+                happened_at = resumed_at
+                break
         lag = max(0, self._clock.now() - happened_at)
         # An outcome that was there before the code waited for it cannot increase the lag.
         race.note_lag(min(lag, race.lag) if is_early else lag, event)
         # Store when the wait ended, because a sleep that directly follows it counts from then.
         previous_wait_ended_at = branch.ready_since
-        if item.entry is not None and (previous_wait_ended_at is not None or not is_early):
-            _, resumed_at = pauses[-1] if pauses else (happened_at, happened_at)
-            branch.note_wait(max(happened_at, previous_wait_ended_at or happened_at, resumed_at))
+        if queued.entry is None:
+            return  # This is not a wait of the code, but for example the turn of a step.
+        if is_early and previous_wait_ended_at is None:
+            return  # The wait ended as soon as it began, and when it began is unknown.
+        # A wait ends no earlier than the wait before it, and no earlier than the run's last pause.
+        ended_at = max(happened_at, previous_wait_ended_at or happened_at)
+        if pauses:
+            _, last_resumed_at = pauses[-1]
+            ended_at = max(ended_at, last_resumed_at)
+        branch.note_wait(ended_at)
 
-    def _must_check_store(self, item: _Item) -> bool:
-        """Return whether an item has to wait because the store may have an earlier outcome that is unknown here.
+    def _check_store_first(self, queued: _Queued) -> bool:
+        """Start a check of the store if it may have an earlier outcome that is unknown here, and return whether it may.
 
         Another process may have answered a request, or a request may have expired. To find out, this method sends a
         command, whose commit applies the expiries and returns the run's newest state. The attempt is pumped again after
         that commit.
         """
-        happened_at = item.moment.at
+        happened_at = queued.moment.at
         if happened_at <= self._checked_at or not self._scheduler.answer_handlers:
             return False
         expiries = (request.expires_at for request in self._claim.state.requests if request.is_open)
-        # The known state is newer than the item, and has no expiry to apply before it.
+        # The known state is newer than the outcome, and has no expiry to apply before it.
         if happened_at <= self._claim.state.updated_at and not any(
             expires_at is not None and expires_at <= happened_at for expires_at in expiries
         ):
@@ -304,22 +325,25 @@ class OutcomeQueue:
         )
         return True
 
-    def _must_wait_for_lag(self, item: _Item, race: BranchGroup) -> bool:
-        """Return whether an item has to wait because work in its race could still beat it, allowing for the lag.
+    def _wait_for_lag_first(self, queued: _Queued, race: BranchGroup) -> bool:
+        """Return whether an outcome has to wait because work in its race could still beat it, allowing for the lag.
 
         If so, schedule a `pump` for the instant after which no such work can come first.
         """
-        scheduler, until = self._scheduler, item.moment.at + race.lag
-        if not race.lag or until < self._clock.now() or self._turn_waits:
-            # If a step has already finished (`_turn_waits`), the queue has ordered it, and this item is no later than
-            # that step.
+        scheduler = self._scheduler
+        # Work that ends after this instant is later than the outcome, even when it is dated back by the lag.
+        until = queued.moment.at + race.lag
+        if not race.lag or until < self._clock.now():
             return False
+        if self._turn_waits:
+            return False  # A step has finished and is in the queue, behind this outcome.
         has_ending_child = any(
             its_race is race and not wait.done() for wait, its_race in self._race_by_withdrawn_wait.items()
         )
-        if not has_ending_child and not (
+        may_be_beaten = has_ending_child or (
             scheduler.busy and any(branch.is_working_in(race) for branch in scheduler.branches.values())
-        ):
+        )
+        if not may_be_beaten:
             return False
         self._set_alarm(until + 1)
         return True
@@ -336,14 +360,14 @@ class OutcomeQueue:
         self._scheduler.pump()
 
     def close(self) -> None:
-        """Cancel the scheduled `pump`. The items stay in the queue, so a warm attempt can continue to use it."""
+        """Cancel the scheduled `pump`. The outcomes stay in the queue, so a warm attempt can continue to use it."""
         if self._alarm is not None:
             self._alarm.timer.cancel()
             self._alarm = None
 
 
-def _peek(heap: list[_Item]) -> _Item | None:
-    """Return the earliest item of a heap that a branch still waits for, and drop the ended waits before it."""
+def _peek(heap: list[_Queued]) -> _Queued | None:
+    """Return the earliest entry of a heap that a branch still waits for, and drop the ended waits before it."""
     while heap and heap[0].wait.done():
         heapq.heappop(heap)
     return heap[0] if heap else None

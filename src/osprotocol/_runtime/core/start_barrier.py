@@ -4,12 +4,20 @@ Nothing new may start during a replay, or while the attempt has a *hold*: a reas
 a cancel that the code has yet to receive. Several holds can apply at once, so they form a set. `Attempt.pass_boundary`
 checks `is_blocked` and calls `enqueue`, and `Attempt.pump` calls `admit` once the barrier is open.
 
+A blocked branch waits in one of these places. When it is resumed, it checks the barrier again.
+
+    what blocks the branch                    where it waits          what resumes it
+    a halt                                    nowhere                 nothing
+    a cancel that waits for another cleanup   `_waiting_for_cancel`   `stop_holding_back_cancel`, and then `admit`
+    a predicate of `block_matching`           `_waits_by_predicate`   `unblock_matching`
+    anything else                             `waiting`               `admit`
+
 The barrier also knows whether the run's cancel has reached the code. `Cancellation` moves it through these stages, and
 every other part reads them from the barrier:
 
     stage                              is_cancel_pending  is_cancel_held_back  which branches may start something
     the run is not cancelling          False              False                all
-    the cancel waits for its turn      True               False                none
+    earlier outcomes are delivered     True               False                none
     the cancel waits for a cleanup     True               True                 those that the `shield` covers
     the code has received the cancel   False              False                all: whatever they start is cleanup
 """
@@ -28,19 +36,32 @@ from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.replay.cursor import ReplayCursor
 
 Reason: TypeAlias = Hold | Literal["shutdown", "cancel", "spreading", "mismatch", "check", "interrupt", "halt"]
-"""A reason to hold an attempt: a `Hold` of the run itself, or one of these.
+"""A reason to hold an attempt.
 
-- ``shutdown``: the worker is stopping.
+`Hold` (`_lifecycle/holds.py`) has the reasons of the run itself. `update` derives the first three from the run's state:
+
+- ``pause``: the run is paused.
+- ``request``: an open request holds the whole run, such as one for attention.
+- ``timeout``: the run is out of time.
+- ``queue``: the run's queue or workflow is paused. The worker sets this hold.
+- ``expiry``: applies only before a claim, and so never to an attempt.
+
+The other reasons exist only in this worker:
+
+- ``shutdown``: the run has to leave the worker, which is stopping or has too many hanging threads.
 - ``cancel``: the code has yet to receive the run's cancel.
-- ``spreading``: a cancel or an outcome is passing between the tasks of a `ctx.host`.
+- ``spreading``: a cancel or an outcome is passing between the tasks of a `ctx.host`; see `let_hosted_tasks_settle`.
 - ``mismatch``: the code does not match the journal.
 - ``check``: the attempt is a replay check, which must have no effects.
 - ``interrupt``: `osp run` is asking the user what to do after Ctrl-C.
 - ``halt``: the attempt ends as soon as the undos of its sagas have run.
+
+A new reason blocks every branch, including undos and cleanups, unless `is_open` exempts it. Decide whether it belongs
+in the two sets below, and in the tests of `holds` in `eviction.py`, which choose how a held run leaves the worker.
 """
 _PAUSING_HOLDS = frozenset((*get_args(Hold), "shutdown"))
 """The holds that may last long. They also keep new outcomes from being delivered, and let the run be parked."""
-_START_ONLY_HOLDS = frozenset(("queue", "shutdown"))
+_HOLDS_THAT_LET_FINISH = frozenset(("queue", "shutdown"))
 """The holds under which a run may still end, if it needs no further step: a paused queue and a stopping worker."""
 _NO_HOLDS: frozenset[Reason] = frozenset()
 SETTLE_ITERATIONS = 25
@@ -51,7 +72,10 @@ The bound is in iterations and not in time, so it holds however busy the machine
 
 
 class CancelShield(Protocol):
-    """What the barrier needs to know of the cleanup for which a run's cancel is held back; see `shield.py`."""
+    """The cleanup for which a run's cancel is held back; see `shield.py`.
+
+    The barrier asks `covers`. `Attempt` asks `is_needed`, to decide when to deliver the cancel.
+    """
 
     def covers(self, branch: Branch) -> bool:
         """Return whether the current operation of a branch is part of a cleanup."""
@@ -65,7 +89,8 @@ class StartBarrier:
 
     Attributes:
         holds: the reasons why nothing may start. `is_open` has the exceptions.
-        is_paused: one of the holds may last long, so new outcomes are not delivered either, and the run can be parked.
+        is_paused: one of the `_PAUSING_HOLDS` applies, which need not be a pause. New outcomes are then not delivered
+            either, and the run can be parked.
         waiting: the waits of the branches that `admit` resumes, in order; None or empty if there are none.
         is_cancel_pending: the run is cancelling, and its code has yet to receive the cancel.
         shield: the cleanup that the pending cancel waits for; None unless the cancel is held back.
@@ -79,18 +104,20 @@ class StartBarrier:
 
     def __init__(self, scheduler: Scheduler, cursor: ReplayCursor) -> None:
         self.scheduler, self._claim, self._cursor = scheduler, scheduler.claim, cursor
-        # `_state_hold` is the hold that comes from the run's state. `_spreading` counts the calls of
-        # `let_hosted_tasks_settle` that are still counting down.
-        self._state_hold, self._spreading = hold_reason_of(self._claim.state), 0
+        self._state_hold = hold_reason_of(self._claim.state)  # The hold that comes from the run's state, if any.
+        self._spreading = 0  # How many calls of `let_hosted_tasks_settle` are still counting down.
         self.holds = _NO_HOLDS if self._state_hold is None else _NO_HOLDS | {self._state_hold}
         self.is_paused = self._state_hold is not None
         self.waiting: list[Wait] | None = None
-        # The run may already be out of time.
+        # The lines above are a cheap form of `update`. Only a run with a deadline may also be out of time already.
         if self._claim.state.due_at is not None:
             self.update()
 
     def hold(self, reason: Reason, applies: bool = True) -> None:
-        """Add a reason to the `holds`, or remove it if `applies` is false."""
+        """Add a reason to the `holds`, or remove it if `applies` is false.
+
+        This resumes no branch. After removing a reason, make sure that `Scheduler.pump` is called.
+        """
         self.holds = self.holds | {reason} if applies else self.holds - {reason}
         self.is_paused = not _PAUSING_HOLDS.isdisjoint(self.holds)
         self.is_cancel_pending = "cancel" in self.holds
@@ -101,7 +128,8 @@ class StartBarrier:
         A timeout holds the attempt as soon as it is due, even before the worker has recorded it.
         """
         state = self._claim.state
-        previous_hold, self._state_hold = self._state_hold, hold_reason_of(state)
+        previous_hold = self._state_hold
+        self._state_hold = hold_reason_of(state)
         if (
             self._state_hold is None
             and state.due_at is not None
@@ -114,9 +142,8 @@ class StartBarrier:
             self.hold(previous_hold, applies=False)
         if self._state_hold is not None:
             self.hold(self._state_hold)
-        # Check the hold again, because it ends once the run is cancelling.
-        if "interrupt" in self.holds:
-            self.set_interrupted(True)
+        if "interrupt" in self.holds and self._claim.state.cancel == "cancelling":
+            self.hold("interrupt", applies=False)  # See `set_interrupted`.
 
     def halt(self) -> None:
         """Block all branches for the rest of the attempt, except those that run the undos of a saga."""
@@ -145,9 +172,9 @@ class StartBarrier:
         or an outcome. This hold gives them the time. Calls may overlap, and the hold ends with the last one.
         """
 
-        def count_down(rounds: int) -> None:
-            if rounds:
-                self.scheduler.loop.call_soon(count_down, rounds - 1)
+        def count_down(iterations_left: int) -> None:
+            if iterations_left:
+                self.scheduler.loop.call_soon(count_down, iterations_left - 1)
                 return
             then()
             self._spreading -= 1
@@ -160,31 +187,36 @@ class StartBarrier:
 
     def is_blocked(self, branch: Branch) -> bool:
         """Return whether a branch may start nothing now, even if all earlier writes are committed."""
+        # Every step gets here, so the attempts without holds skip the three calls.
         if self.holds and (not self.is_open or self._awaits_cancel(branch) or self._is_blocked_by_halt(branch)):
             return True
         if self._claim.is_over or not self._cursor.is_caught_up:
             return True
         if self._waits_by_predicate and self._predicate_waits_for(branch) is not None:
             return True
-        # After a sibling's failure is recorded, nothing may start, even before that failure has stopped the group.
+        # `may_be_stopped` means that a sibling's failure is recorded, and is about to stop the group.
         return branch.group is not None and (branch.is_stopped or branch.may_be_stopped)
 
-    def block_matching(self, includes: Callable[[Branch], bool]) -> None:
+    def block_matching(self, predicate: Callable[[Branch], bool]) -> None:
         """Block the branches for which a predicate is true until `unblock_matching`, while the other branches continue.
 
-        The blocked branches are not among the `waiting` ones, so `admit` does not resume them.
+        `hosting/parallel_calls.py` uses this while the error of an agent's tool waits for the parallel tool calls. The
+        blocked branches are not among the `waiting` ones, so `admit` does not resume them.
         """
-        self._waits_by_predicate = {**(self._waits_by_predicate or {}), includes: []}
+        self._waits_by_predicate = {**(self._waits_by_predicate or {}), predicate: []}
 
-    def unblock_matching(self, includes: Callable[[Branch], bool]) -> None:
+    def unblock_matching(self, predicate: Callable[[Branch], bool]) -> None:
         """Remove a predicate of `block_matching`, and resume its branches, which check the barrier again."""
         assert self._waits_by_predicate is not None
-        for wait in self._waits_by_predicate.pop(includes):
+        for wait in self._waits_by_predicate.pop(predicate):
             self.scheduler.resolve(wait)
 
     def _predicate_waits_for(self, branch: Branch) -> list[Wait] | None:
         """Return the list of waits of the first `block_matching` predicate that blocks a branch; None if none does."""
-        return next((waits for includes, waits in (self._waits_by_predicate or {}).items() if includes(branch)), None)
+        for predicate, waits in (self._waits_by_predicate or {}).items():
+            if predicate(branch):
+                return waits
+        return None
 
     @property
     def is_open(self) -> bool:
@@ -193,8 +225,12 @@ class StartBarrier:
         A halt lets undos pass, and a cancel that is held back lets the shielded cleanup pass. `is_blocked` decides for
         a particular branch.
         """
-        holds = self.holds and self.holds - {"halt"}
-        return not holds or (self.is_cancel_held_back and holds == {"cancel"})
+        if not self.holds:
+            return True
+        other_holds = self.holds - {"halt"}
+        if not other_holds:
+            return True
+        return self.is_cancel_held_back and other_holds == {"cancel"}
 
     @property
     def is_cancel_held_back(self) -> bool:
@@ -224,30 +260,33 @@ class StartBarrier:
     @property
     def lets_finish(self) -> bool:
         """Whether the code may receive the outcome of its step in spite of the holds, so that the run can end."""
-        return self.holds <= _START_ONLY_HOLDS and not self.waiting
+        # A branch in `waiting` wants to start something, so the run cannot end yet.
+        return self.holds <= _HOLDS_THAT_LET_FINISH and not self.waiting
 
     def enqueue(self, branch: Branch | None = None) -> Wait:
         """Queue a blocked branch, and return the wait to suspend it on.
 
-        The queue depends on what blocks the branch. Without a `branch`, the wait always joins those that `admit`
-        resolves.
+        The module's docstring lists the queues. Without a `branch`, the wait always joins the `waiting` ones.
         """
+        wait = Wait()
         if branch is not None and self._is_blocked_by_halt(branch):
-            return Wait()  # Nothing resolves this wait, because a halt never ends.
-        if branch is not None and self._awaits_cancel(branch):
-            self._waiting_for_cancel.append(Wait())
-            return self._waiting_for_cancel[-1]
-        if branch is not None and (barred := self._predicate_waits_for(branch)) is not None:
-            barred.append(Wait())
-            return barred[-1]
-        self.waiting = self.waiting or []
-        self.waiting.append(Wait())
-        return self.waiting[-1]
+            pass  # Nothing resolves this wait, because a halt never ends.
+        elif branch is not None and self._awaits_cancel(branch):
+            self._waiting_for_cancel.append(wait)
+        elif branch is not None and (predicate_waits := self._predicate_waits_for(branch)) is not None:
+            predicate_waits.append(wait)
+        else:
+            self.waiting = self.waiting or []
+            self.waiting.append(wait)
+        return wait
 
     def admit(self) -> None:
         """Resume the `waiting` branches in order. Each of them has to check the barrier again."""
-        scheduler, waits, self.waiting = self.scheduler, self.waiting or (), None
-        # A replay may leave thousands of branches here. Resume them in batches, to keep the event loop responsive.
+        scheduler = self.scheduler
+        waits = self.waiting or ()
+        self.waiting = None
+        # A pass that had records to replay may leave thousands of branches here. Resume them in batches, to keep the
+        # event loop responsive.
         if len(waits) > MIN_BATCH_SIZE and self._cursor.history.recorded:
             scheduler.pace(partial(scheduler.resolve, wait) for wait in waits)
         else:

@@ -9,6 +9,13 @@ Parts are numbered within their run, and a skipped number tells readers that par
 no parts. An *end marker* (data None) ends a try. A *reset* (data ``[]``) has the number of another try, which makes
 readers discard the step's earlier parts. A *draft* is any object under which an agent's adapter sends parts that it may
 withdraw later.
+
+The life of a try's parts, as `running_steps.py` drives it:
+
+1. `StepParts.add` buffers a part, in any thread, and `LiveParts.schedule_write` sets a timer.
+2. `LiveParts._take` turns the buffer into rows of a `_PartsBatch`, which the writer commits.
+3. `LiveParts.end` or `discard` takes the rest. `store_end_markers` follows, behind the step's outcome.
+4. `_schedule_deletion` removes the rows once readers have had time for them.
 """
 
 from __future__ import annotations
@@ -51,8 +58,10 @@ _BYTES_PER_ROW = 160
 """The space that a row takes in the database besides its texts, including its index entry."""
 _MIN_DELETION_PAUSE_S = 1.0
 """The shortest pause between two rounds of deletions, so that the deletions of many tries share a commit."""
-_COMPACT_AFTER_BYTES, _BYTES_PER_WRITE = 262_144, 2_048
-"""A kept stream is compacted when a try ends, or after this many bytes. Each write counts `_BYTES_PER_WRITE` extra."""
+_COMPACT_AFTER_BYTES = 262_144
+"""A kept stream is compacted when a try ends, or after this many bytes."""
+_BYTES_PER_WRITE = 2_048
+"""What each write adds toward `_COMPACT_AFTER_BYTES` besides its data, so that many small writes are compacted too."""
 
 
 class PartsRow(NamedTuple):
@@ -122,7 +131,8 @@ class StepParts:
         sent: how many parts the try has sent so far.
         taken: the value of `sent` at the last `take`.
         is_kept: the run keeps its stream, so the buffer is bounded by `KEPT_STREAM_BYTES` instead.
-        history: the latest parts, whether buffered or stored, for sending them again without a withdrawn draft.
+        history: the latest parts, whether buffered or stored, for sending them again without a withdrawn draft. It is
+            unrelated to the journal's history.
         _buffer: the buffered parts.
         _stored: the try's rows in the store, oldest first.
     """
@@ -148,12 +158,12 @@ class StepParts:
             self._buffer.append(part)
             self._bytes += len(part)
             self.sent += 1
-            while (
-                self._bytes + len(self._buffer) > limits.KEPT_STREAM_BYTES
-                if self.is_kept
-                else _exceeds_step_limits(len(self._buffer), self._bytes)
-            ):
-                self._bytes -= len(self._buffer.popleft())
+            if self.is_kept:
+                while self._bytes + len(self._buffer) > limits.KEPT_STREAM_BYTES:  # with one comma for each part
+                    self._bytes -= len(self._buffer.popleft())
+            else:
+                while _exceeds_step_limits(len(self._buffer), self._bytes):
+                    self._bytes -= len(self._buffer.popleft())
             return len(self._buffer) == 1
 
     def forget(self, draft: object) -> bool:
@@ -180,11 +190,13 @@ class StepParts:
         """
         with self._lock:
             self._is_over = self._is_over or is_over
-            taken, self._buffer, self._bytes = list(self._buffer), deque(), 0
+            parts = list(self._buffer)
+            self._buffer = deque()
+            self._bytes = 0
             self.taken = self.sent
             if is_over:
                 self.history.clear()
-            return self.sent - len(taken), taken
+            return self.sent - len(parts), parts
 
     def note_stored(self, number: int, part_count: int, size_bytes: int) -> int | None:
         """Note that a row with `part_count` parts, numbered from `number`, is being stored.
@@ -237,7 +249,7 @@ class SentParts(deque[_SentPart]):
         self.clear()
         self.extend(others)
         self._bytes = sum(len(part.json) + _BYTES_PER_PART for part in others)
-        return len(others) < count_before + self.dropped
+        return len(others) < count_before or self.dropped > 0
 
 
 def _exceeds_step_limits(part_count: int, size_bytes: int) -> bool:
@@ -263,9 +275,9 @@ class _PartsBatch:
     def write(self, transaction: Transaction) -> None:
         if self.rows:
             transaction.preload(row.run for row in self.rows if row.epoch is not None)
-            transaction.execute(
-                "add_parts", encode([(*row[:-1], _event_before(transaction, row)) for row in self.rows])
-            )
+            # The last field, the epoch, is not stored. The number of the preceding event takes its place.
+            stored_rows = [(*row[:-1], _event_before(transaction, row)) for row in self.rows]
+            transaction.execute("add_parts", encode(stored_rows))
         if self.deletions:
             expired_parts.delete_parts(transaction, self.deletions)
 
@@ -293,7 +305,7 @@ def _split_into_rows(parts: list[bytes]) -> Iterator[list[bytes]]:
     """Split parts into rows that are small enough to be read at once, and dropped one by one."""
     start = size = 0
     for end, part in enumerate(parts, 1):
-        size += len(part) + 1
+        size += len(part) + 1  # with its comma
         if size >= kept_parts.MAX_ROW_BYTES or end - start == limits.PARTS_PER_STEP or end == len(parts):
             yield parts[start:end]
             start, size = end, 0
@@ -314,7 +326,8 @@ class LiveParts:
         _pending_buffers: the buffers that have parts to write, as an ordered set.
         _write_timer: the timer for the next write.
         _next_write_s: the earliest time for the next write, on the event loop's clock.
-        _batch: the newest batch. It can be extended while the writer is still in the round `_round`.
+        _batch: the newest batch. It can be extended while the writer is still in the round `_round`, that is, until
+            the writer takes its queued operations for a commit.
         _in_flight: how many batches are queued or being committed.
         _expiring: the ended tries whose rows are still stored, oldest first.
     """
@@ -342,7 +355,7 @@ class LiveParts:
 
         Readers then discard the parts of the earlier try, even if this try sends nothing.
         """
-        if step.attempt > 1 or step.run.epoch > 1:
+        if step.attempt > 1 or step.run.epoch > 1:  # An earlier claim may have begun the step too.
             self._keep(step, [_RESET])
 
     def schedule_write(self, step: StepParts) -> None:
@@ -351,6 +364,7 @@ class LiveParts:
         self._store_soon()
 
     def _store_soon(self) -> None:
+        """Set the timer for the next write, unless a write is under way. `_on_written` calls this again."""
         if self._pending_buffers and self._write_timer is None and not self._in_flight:
             wait_s = max(0.0, self._next_write_s - loop_s(self._loop))
             self._write_timer = self._loop.call_later(wait_s, self._store)
@@ -372,9 +386,12 @@ class LiveParts:
         if sent_before > taken_before:  # the buffer has dropped parts; a skipped number shows readers the gap
             _allocate_numbers(self._next_kept_number_by_run if step.is_kept else self._next_number_by_run, step.run, 1)
         kept_contents: list[_SegmentContent] = []
-        for row_parts in _split_into_rows(parts) if step.is_kept else filter(None, [parts]):
+        # A buffer that is not kept is small enough for one row.
+        parts_by_row = _split_into_rows(parts) if step.is_kept else filter(None, [parts])
+        for row_parts in parts_by_row:
             data = b"[%b]" % b",".join(row_parts)
-            batch, row = self._next_batch(), self._row(step, sent_before, len(row_parts), data.decode())
+            batch = self._next_batch()
+            row = self._allocate_row(step, sent_before, len(row_parts), data.decode())
             batch.rows.append(row)
             kept_contents.append(_SegmentContent(len(row_parts), row.data))
             sent_before += len(row_parts)
@@ -383,6 +400,7 @@ class LiveParts:
                 batch.deletions.append(Deletion(row.run, row.position, delete_through))
         if step.is_kept and (kept_contents or is_over):
             self._keep(step, [*kept_contents, _END] if is_over else kept_contents)
+        # Later records of the run must not join a write that is queued ahead of these parts.
         step.write_buffer.close_open_write()
 
     def _keep(self, step: StepParts, contents: list[_SegmentContent]) -> None:
@@ -393,11 +411,15 @@ class LiveParts:
         """
         run, segments = step.run, list[Segment]()
         for count, data in contents:
-            first, chapter = _allocate_numbers(self._next_kept_number_by_run, run, count), step.chapter
-            segments.append(Segment(first, first + count - 1, 0, chapter, step.position, step.name, step.attempt, data))
+            first = _allocate_numbers(self._next_kept_number_by_run, run, count)
+            last = first + count - 1
+            event = 0  # `kept_parts.append` fills this in.
+            segments.append(Segment(first, last, event, step.chapter, step.position, step.name, step.attempt, data))
+        # The size of what earlier attempts have left is unknown, so the first write of an attempt compacts.
         uncompacted_bytes = self._uncompacted_bytes_by_run.get(run, _COMPACT_AFTER_BYTES) + _BYTES_PER_WRITE
         uncompacted_bytes += sum(len(segment.data or "") for segment in segments)
-        compacts = segments[-1].data is None or uncompacted_bytes > _COMPACT_AFTER_BYTES
+        ends_try = segments[-1].data is None
+        compacts = ends_try or uncompacted_bytes > _COMPACT_AFTER_BYTES
         self._uncompacted_bytes_by_run[run] = 0 if compacts else uncompacted_bytes
 
         def done(operation: Operation) -> None:
@@ -409,7 +431,7 @@ class LiveParts:
             write = partial(kept_parts.append, key=run.key, epoch=run.epoch, segments=segments, compacts=compacts)
             step.write_buffer.transact(write, done)
 
-    def _row(self, step: StepParts, sent_before: int, part_count: int, data: str | None) -> PartsRow:
+    def _allocate_row(self, step: StepParts, sent_before: int, part_count: int, data: str | None) -> PartsRow:
         """Return a row for the next `part_count` parts of a try, and allocate their numbers. A marker counts as one."""
         run = step.run
         number = _allocate_numbers(self._next_number_by_run, run, part_count)
@@ -421,7 +443,7 @@ class LiveParts:
         self._pending_buffers.pop(step, None)
         if step.run.is_over:  # no end marker is needed: readers see that the run has left this worker
             step.take(is_over=True)
-            self._schedule_deletion(step, self._row(step, 0, 1, None))
+            self._schedule_deletion(step, self._allocate_row(step, sent_before=0, part_count=1, data=None))
             return
         self._take(step, is_over=True)
         if not self.ended:
@@ -440,7 +462,8 @@ class LiveParts:
         if step.is_kept:
             self._keep(reset, [_RESET])
         else:
-            self._next_batch().rows.append(self._row(reset, 0, 1, "[]"))  # deleted with the end marker that follows
+            # This row is deleted with the end marker that follows.
+            self._next_batch().rows.append(self._allocate_row(reset, sent_before=0, part_count=1, data="[]"))
         if is_replaced:
             self.store_end_markers()
 
@@ -454,7 +477,7 @@ class LiveParts:
         ended, self.ended = self.ended, {}
         for step in ended.values():
             step.write_buffer.close_open_write()
-            row = self._row(step, step.sent, 1, None)
+            row = self._allocate_row(step, sent_before=step.sent, part_count=1, data=None)
             self._next_batch().rows.append(row)
             self._schedule_deletion(step, row)
 

@@ -7,6 +7,9 @@ signal*, `current_step().cancelled`, which asks the function to end early.
 `RunningSteps` is the worker's registry of those tries. To save writes, the journal gets only the outcome of a short
 step. A timer also records the steps that take longer, with their progress, so that people can see them and so that a
 later pass knows which calls a crash has interrupted.
+
+`operations/steps/step_try.py` creates each try. It passes the try to `RunningSteps.begin`, calls the function, and then
+calls `RunningStep.end`. For a step in another process, `session.py` repeats the function's calls on the `RunningStep`.
 """
 
 from __future__ import annotations
@@ -67,6 +70,7 @@ _LONG_STEP_US = US_PER_S // 2
 _PROGRESS_INTERVAL_DIVISOR = 200
 """A run's progress events are at least 1/200 of its oldest step's running time apart, which bounds their number."""
 _MAX_STEPS_PER_EVENT = 100
+"""How many running steps one journal event lists."""
 _LOOP_TIMEOUT_S = 10.0
 """How long a step's thread waits for the event loop, which may be about to end."""
 _end_lock = threading.Lock()
@@ -118,7 +122,7 @@ class _StopSignal(threading.Event):
         return f"<threading.Event: {'set' if super().is_set() else 'unset'}>"  # a debugger must not set `was_seen`
 
 
-class _SharedSignal(NamedTuple):
+class _PinnedSignal(NamedTuple):
     """The stop signal that a step had when a call within the step began."""
 
     step: RunningStep
@@ -133,7 +137,7 @@ class _Spent(NamedTuple):
 
 
 _NOTHING_SPENT = _Spent(0, 0)
-_shared_signal: ContextVar[_SharedSignal | None] = ContextVar("osprotocol_signal", default=None)
+_pinned_signal: ContextVar[_PinnedSignal | None] = ContextVar("osprotocol_signal", default=None)
 """The stop signal of the current call within a step. `RunningStep.sharing_stop_signal` sets it."""
 
 
@@ -141,11 +145,20 @@ class RunningStep(CurrentStep):
     """One executing try of a step, and the object that `current_step()` returns.
 
     `CurrentStep` documents the members that are meant for users. The others are for the engine and the agent adapters.
+    Users hold this object, so an underscore here may only hide a member from them, and public names cannot change.
+
+    Four methods set the stop signal, after which `is_told_to_stop` is true. They differ in what else they note:
+
+        method               why the function should end                  what else it notes
+        time_out             the step's own timeout has expired           `timeout_error`
+        stop                 the run is about to time out or be cancelled `is_stopped`
+        give_up              nothing waits for the function any more      `RunningSteps.has_given_up`
+        stop_shared_signal   one call within the step has timed out       nothing; the step gets a new, unset signal
 
     Attributes:
-        run: the claim on the step's run.
+        run: the claim on the step's run. `run.is_over` means that this worker has released or lost the run.
         ref: the step's name and position.
-        attempt: the number of the try, from 1.
+        attempt: the number of the try, from 1. It is unrelated to the class `Attempt`.
         call: the function, its positional arguments and its keyword arguments.
         progress: the progress that the function has reported last; None if it has reported none.
         recorded_progress: the progress that the journal has; `_UNRECORDED` if the journal does not have the step.
@@ -156,6 +169,9 @@ class RunningStep(CurrentStep):
         active_at: when the function last saved a checkpoint or reported progress; 0 if it has done neither.
         timeout_error: the error to raise, once the timeout or idle timeout has expired.
         is_stopped: `stop` has been called.
+        _step_call: the `ctx.step` call that this try belongs to. It outlasts the try, and holds the checkpoints.
+        _find_key: what `use_keys` was given; None outside of agents.
+        _spent: what the function has spent so far. `end` records it.
         _cancelled: the stop signal, which is created on first use.
         _is_over: the try has ended, although an abandoned thread may still be executing the function.
         _is_run_leaving: the run is about to leave the worker, so no further checkpoint is accepted.
@@ -182,7 +198,8 @@ class RunningStep(CurrentStep):
         slots: Slots | None,
     ) -> None:
         self._steps, self.journal, self.run = steps, journal, journal.claim
-        self.name, self.position = self.ref = ref
+        self.ref = ref
+        self.name, self.position = ref
         self.title, self.call, self.slots = described.title, call, slots
         self._step_call = described
         self._find_key: Callable[[], str] | None = None
@@ -197,6 +214,8 @@ class RunningStep(CurrentStep):
         self.timeout_error: Exception | None = None
         self._spent = _NOTHING_SPENT
         self._is_over = self._is_reporting = False
+
+    # ---------------------------------------------------- facts for the function
 
     @property
     def run_id(self) -> str:
@@ -220,11 +239,66 @@ class RunningStep(CurrentStep):
             return self._find_key()
         return self._step_call.idempotency_key
 
+    def use_keys(self, find_key: Callable[[], str]) -> None:
+        """Get the idempotency key from `find_key` from now on, for an adapter whose keys belong to tool calls."""
+        self._find_key = find_key
+
+    def callback_url(self, name: str) -> str:
+        worker, root_id = self.run.owner, self.run.state.key_root_id
+        name = check_name(name, "message name")
+        url: Future[str] = Future()
+
+        def read() -> None:
+            try:
+                url.set_result(callback_urls.url_for(worker.store.loop_reader, root_id, name))
+            except OSProtocolError as error:
+                url.set_exception(error)
+
+        worker.on_loop(read)  # the step may run in a thread, and this reader belongs to the loop
+        return url.result(_LOOP_TIMEOUT_S)
+
+    # ------------------------------------------------------ the course of the try
+
+    def _note_wait(self, run_id: str, is_waiting: bool) -> None:
+        """Keep `awaited` up to date. This overrides a hook of `CurrentStep`."""
+        if is_waiting:
+            self.awaited[run_id] = None
+        else:
+            self.awaited.pop(run_id, None)
+
+    def _note_return(self) -> None:
+        """Set `returned_at`. `step_try.py` and `session.py` call this from a thread, as soon as the function ends."""
+        self.returned_at = self.run.owner.clock.now()
+
+    def end(self, *, has_failed: bool = False) -> None:
+        """End the try, and record its spending, ahead of any record of its outcome.
+
+        With `has_failed`, readers discard the parts that the try has streamed.
+        """
+        del self._steps.steps[self]
+        if self.parts is not None:
+            if has_failed:
+                self._steps.parts.discard(self.parts)
+            else:
+                self._steps.parts.end(self.parts)
+        with _end_lock:
+            self._is_over = True
+        if self._spent == _NOTHING_SPENT:
+            return
+        if self.run.is_over:
+            self._record_late(self._spent)
+        else:
+            value = encode(spending_data(*self._spent))
+            # The workflow's code never sees this record, so no effect has to wait for its commit.
+            self.journal.record(c.Entry(SPENT, self.position, self.name, value=value), is_seen=False)
+
+    # ----------------------------------------------------------- the stop signal
+
     @property
     def cancelled(self) -> threading.Event:
-        shared = _shared_signal.get()
-        if shared is not None and shared.step is self:
-            return shared.signal
+        pinned = _pinned_signal.get()
+        if pinned is not None and pinned.step is self:
+            return pinned.signal
         # `setdefault` is atomic, so the step's thread and the event loop get the same signal.
         return self._cancelled or vars(self).setdefault("_cancelled", _StopSignal())
 
@@ -242,16 +316,18 @@ class RunningStep(CurrentStep):
     def sharing_stop_signal(self) -> Iterator[None]:
         """Pin the current stop signal for the code in the block, and for the threads that inherit its context.
 
-        `stop_shared_signal` can then stop that code alone. This is how a single call within a step times out.
+        `stop_shared_signal` then stops that code, but not what follows. This is how one call within a step times out.
         """
-        token = _shared_signal.set(_SharedSignal(self, self.cancelled))
+        token = _pinned_signal.set(_PinnedSignal(self, self.cancelled))
         try:
             yield
         finally:
-            _shared_signal.reset(token)
+            _pinned_signal.reset(token)
 
     def stop_shared_signal(self) -> None:
-        """Set the pinned stop signal, and give the rest of the step a new one.
+        """Set the step's current stop signal, and give the rest of the step a new one.
+
+        Concurrent `sharing_stop_signal` blocks have pinned the same signal, so they stop together.
 
         If the signal is already set, the whole step has to stop, and nothing changes.
         """
@@ -259,10 +335,6 @@ class RunningStep(CurrentStep):
         if signal is not None and not threading.Event.is_set(signal):  # `signal.is_set()` would set `was_seen`
             self._cancelled = _StopSignal()
             signal.set()
-
-    def use_keys(self, find_key: Callable[[], str]) -> None:
-        """Get the idempotency key from `find_key` from now on, for an adapter whose keys belong to tool calls."""
-        self._find_key = find_key
 
     def time_out(self, ms: int, *, is_idle: bool = False) -> None:
         """Note that the timeout or idle timeout of `ms` milliseconds has expired, and set the stop signal."""
@@ -279,8 +351,7 @@ class RunningStep(CurrentStep):
         self.cancelled.set()
         self._steps.has_given_up = True
 
-    def _note_return(self) -> None:
-        self.returned_at = self.run.owner.clock.now()
+    # ------------------------------------- direct calls (hooks of `CurrentStep`)
 
     @property
     def _watches_direct_calls(self) -> bool:
@@ -288,7 +359,8 @@ class RunningStep(CurrentStep):
 
         That is likely a mistake in a function without `@step`, as in ``ctx.step(lambda: charge(order))``.
         """
-        is_wrapper = self._step_call.definition.marked is None  # a decorated step has chosen its own options
+        # `marked` is None for a function without `@step`. A decorated step has chosen its own options.
+        is_wrapper = self._step_call.definition.marked is None
         return is_wrapper and not self._has_warned_of_direct_call
 
     def watch_limited_calls(self, guard: Callable[[str, Limit], None]) -> None:
@@ -308,28 +380,12 @@ class RunningStep(CurrentStep):
             self.run.owner.on_loop(self._steps.warn_of_code, self.run, warning_of_lost_limit(self.name, name))
 
     def _note_direct_call(self, name: str, lost: list[str]) -> None:
+        """Warn that the function calls `name` as a plain function, so that the options in `lost` do not apply."""
         if lost:
             self._has_warned_of_direct_call = True  # what the called function calls in turn is not the wrapper's doing
             self.run.owner.on_loop(self._steps.warn_of_code, self.run, warning_of_direct_call(self.name, name, lost))
 
-    def _note_wait(self, run_id: str, is_waiting: bool) -> None:
-        if is_waiting:
-            self.awaited[run_id] = None
-        else:
-            self.awaited.pop(run_id, None)
-
-    def callback_url(self, name: str) -> str:
-        worker, key, name = self.run.owner, self.run.state.key_root_id, check_name(name, "message name")
-        url: Future[str] = Future()
-
-        def read() -> None:
-            try:
-                url.set_result(callback_urls.url_for(worker.store.loop_reader, key, name))
-            except OSProtocolError as error:
-                url.set_exception(error)
-
-        worker.on_loop(read)  # the step may run in a thread, and this reader belongs to the loop
-        return url.result(_LOOP_TIMEOUT_S)
+    # --------------------------------------------------------------- checkpoints
 
     @property
     def checkpoint(self) -> Any:
@@ -367,6 +423,7 @@ class RunningStep(CurrentStep):
         """
         branch = self._step_call.branch
         has_run_cancel = self.run.state.cancel == "cancelling" and branch.has_pending_cancel
+        # `is_withdrawn` means that the step was cancelled because its caller no longer waits for it.
         return has_run_cancel or branch.is_withdrawn or threading.Event.is_set(self.cancelled)
 
     def keep_checkpoint(self, json: str) -> bool:
@@ -378,7 +435,8 @@ class RunningStep(CurrentStep):
         with _end_lock:
             if self._is_over or self._is_run_leaving or self.run.is_over:
                 return False
-            (self._step_call.checkpoints or self._step_call.begin_checkpoints({})).save(call_key, json)
+            checkpoints = self._step_call.checkpoints or self._step_call.begin_checkpoints({})
+            checkpoints.save(call_key, json)
         self.active_at = self.run.owner.clock.now()
         return True
 
@@ -397,6 +455,8 @@ class RunningStep(CurrentStep):
             self._is_run_leaving = True
         self.store_checkpoint()
 
+    # ----------------------------------------------- progress, logs and spending
+
     def report_progress(self, current: int, total: int = 0, message: str | None = None) -> None:
         self.active_at = self.run.owner.clock.now()
         text = None if message is None else str(message)[: limits.TEXT_CHARACTERS]
@@ -406,6 +466,7 @@ class RunningStep(CurrentStep):
             self.run.owner.on_loop(self._report_to_run)
 
     def _report_to_run(self) -> None:
+        """On the event loop, pass the step's newest progress to the tracker of the run's progress."""
         self._is_reporting = False
         if self.progress is not None and not self._is_over:
             self.journal.eviction.track_progress().step_reported(self.progress)
@@ -427,34 +488,21 @@ class RunningStep(CurrentStep):
         # The try has ended, so this comes from a thread that has outlasted it.
         self.run.owner.on_loop(self._record_late, _Spent(usd_parts, tokens))
 
-    def end(self, *, has_failed: bool = False) -> None:
-        """End the try, and record its spending, ahead of any record of its outcome.
-
-        With `has_failed`, readers discard the parts that the try has streamed.
-        """
-        del self._steps.steps[self]
-        if self.parts is not None:
-            (self._steps.parts.discard if has_failed else self._steps.parts.end)(self.parts)
-        with _end_lock:
-            self._is_over = True
-        if self._spent == _NOTHING_SPENT:
-            return
-        if self.run.is_over:
-            self._record_late(self._spent)
-        else:
-            value = encode(spending_data(*self._spent))
-            self.journal.record(c.Entry(SPENT, self.position, self.name, None, None, value), is_seen=False)
-
     def _record_late(self, spent: _Spent) -> None:
         """Record spending after the try or its claim has ended. A `Note` is accepted whichever worker owns the run."""
         key, note = self.run.key, c.Note(SPENT, encode(spending_data(*spent)), self.position, self.name)
         self.run.owner.writer.execute_nowait(lambda transaction: transaction.apply(key, note))
 
+    # ------------------------------------------------------------ streamed parts
+
     def send(self, data: Any) -> None:
         self.send_part(dump_untyped(data, f"the data that step {self.name!r} sends", "shown").encode())
 
     def send_part(self, part: bytes, draft: object = None) -> None:
-        """Stream JSON that has already been validated, from any thread. With a `draft`, `withdraw` can take it back."""
+        """Stream JSON that has already been validated, from any thread.
+
+        A `draft` is any object under which an agent's adapter groups parts, so that `withdraw` can take them back.
+        """
         with _parts_lock:
             self.parts = self.parts or StepParts(self.journal, *self.ref, self.attempt)
             is_first = self.parts.add(part, draft)
@@ -477,7 +525,10 @@ class RunningStep(CurrentStep):
 
     def discard_parts_of(self, position: str) -> None:
         """Make readers discard the parts of the step with the same name at `position`, which this step repeats."""
-        self._steps.parts.discard(StepParts(self.journal, self.name, position, 1))
+        # An empty buffer serves as the address of that step.
+        self._steps.parts.discard(StepParts(self.journal, self.name, position, attempt=1))
+
+    # --------------------------------------- the journal's record of a long step
 
     def describe(self) -> RunningCall:
         """Return the description by which a later pass recognizes this call after a crash, even with changed code."""
@@ -546,6 +597,7 @@ class RunningSteps:
         """Register a step that starts executing."""
         self.steps[step] = None
         if step.run.workflow._keeps_stream:
+            # The step gets its own buffer only if it sends a part. This empty one serves as its address.
             self.parts.begin(StepParts(step.journal, *step.ref, step.attempt))
         if self._timer is None:
             self._timer = step.run.owner.loop.call_later(_CHECK_INTERVAL_S, self._on_timer)
@@ -574,10 +626,10 @@ class RunningSteps:
             if step.recorded_progress is _UNRECORDED and not (step.run.is_over or step.run.workflow._is_task):
                 steps_by_run.setdefault(step.run, []).append(step)
         for run_steps in steps_by_run.values():
+            # Use the run's own buffer, so that these records precede whatever interrupts the steps.
+            write_buffer = run_steps[0].journal.write_buffer
             for first in range(0, len(run_steps), _MAX_STEPS_PER_EVENT):
-                run_steps[0].journal.write_buffer.send(
-                    _running_steps_command(run_steps[first : first + _MAX_STEPS_PER_EVENT])
-                )
+                write_buffer.send(_take_running_steps_command(run_steps[first : first + _MAX_STEPS_PER_EVENT]))
 
     def _on_timer(self) -> None:
         """Store the checkpoints and the progress of all running steps, and set the timer again while there are any."""
@@ -610,18 +662,21 @@ class RunningSteps:
             if are_all_recorded and now - self._recorded_at_by_run.get(run, 0) < pause_us:
                 continue
             self._recorded_at_by_run[run] = now
+            # The steps that do not fit into one event stay unrecorded, so a later call finds them again.
             with self._errors.guard(f"cannot record the running steps of run {run.id}"):
-                reports.append(_Report(run.key, _running_steps_command(steps[:_MAX_STEPS_PER_EVENT])))
+                reports.append(_Report(run.key, _take_running_steps_command(steps[:_MAX_STEPS_PER_EVENT])))
         if reports:
             self._writer.put(FunctionOperation(lambda transaction: _apply_reports(transaction, reports)))
 
 
-def _running_steps_command(steps: list[RunningStep]) -> c.Record:
+def _take_running_steps_command(steps: list[RunningStep]) -> c.Record:
     """Return the command that records some running steps of one run, and mark their progress as recorded."""
+    # The digest describes the steps that are new to the journal, so compute it before they are marked.
     digest = running_steps_digest(step.describe() for step in steps if step.recorded_progress is _UNRECORDED)
     for step in steps:
         step.recorded_progress = step.progress
     entry = c.Entry(STEPS_RUNNING, digest=digest, value=encode({"steps": [step.facts for step in steps]}))
+    # Like every `Record`, this one carries the failed try that the run currently shows (`WriteBuffer.retrying`).
     return c.Record(steps[0].run.epoch, (entry,), steps[0].journal.write_buffer.retrying)
 
 

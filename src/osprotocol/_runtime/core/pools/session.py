@@ -5,6 +5,10 @@ the number of the call, and details. ``began`` marks the start of the function, 
 The other events forward log records and what the function does with `current_step()`. `_runtime/processes/messages.py`
 defines these messages.
 
+`process_pool.py` owns the sessions. It may call `load`, and then `call` any number of times, until the session is
+stopped. `stop` interrupts the function and then ends the process, `withhold` also keeps the call from returning, and
+`kill` ends the process at once. A stopped session is never used again.
+
 Events arrive on a reader thread of the process's `StepProcess`. The methods in the last section run on that thread.
 """
 
@@ -95,26 +99,27 @@ class ProcessSession:
         Returns:
             The call's ``returned`` or ``raised`` event; None if the process has died.
         """
-        number = self.call_count = self.call_count + 1
+        self.call_count += 1
+        number = self.call_count
         self._receiver_by_call[number] = _Receiver(step, contextvars.copy_context())
         self._receiver_by_call.pop(number - _MAX_RECENT_CALLS, None)
         self.has_begun, self._on_begin = False, on_begin
-        key, starters = step.idempotency_key, step._starters
+        idempotency_key, starters = step.idempotency_key, step._starters
         tracer = current_tracer()
         span = None if tracer is None else (tracer.current_context(), dict(tracer.current_attributes))
         request = CallRequest(
-            number,
-            step.name,
-            step.attempt,
-            key,
-            payload,
-            modules,
-            _environment(),
-            starters,
-            span,
-            step.run_id,
-            step._labels,
-            self._target,
+            number=number,
+            name=step.name,
+            attempt=step.attempt,
+            idempotency_key=idempotency_key,
+            payload=payload,
+            modules=modules,
+            environment=_environment(),
+            starters=starters,
+            span=span,
+            run_id=step.run_id,
+            labels=step._labels,
+            target=self._target,
             checkpoint=step.checkpoint_json,
             checkpoint_conflict=step.checkpoint_conflict,
             exits_after_saves=step.exits_after_saves,
@@ -127,11 +132,28 @@ class ProcessSession:
         Failures are ignored, because the call itself will report them. `loaded_steps` has `name` after a success.
         """
         self.has_begun = False
-        # The last argument is `only_loads`. The fields that describe a try are empty.
-        request = CallRequest(0, name, 0, "", payload, modules, _environment(), (), None, "", "{}", self._target, True)
+        request = CallRequest(
+            name=name,
+            payload=payload,
+            modules=modules,
+            environment=_environment(),
+            target=self._target,
+            only_loads=True,
+            # The other fields describe a try, and there is none.
+            number=0,
+            attempt=0,
+            idempotency_key="",
+            starters=(),
+            span=None,
+            run_id="",
+            labels="{}",
+        )
         with suppress(OSError):  # the process has died
             event = await self._exchange(request, None)
-            if event is not None and event[0] == "returned":
+            if event is None:
+                return
+            kind, *_ = event
+            if kind == "returned":
                 self.loaded_steps.add(name)
                 self.is_used = True
 
@@ -174,7 +196,8 @@ class ProcessSession:
         The process group is killed when the function has ended, or after `_CLEANUP_S`. If no function is running, it is
         killed at once.
         """
-        was_stopped, self.is_stopped = self.is_stopped, True
+        was_stopped = self.is_stopped
+        self.is_stopped = True
         if not self._is_executing:
             self.process.kill()
         elif not was_stopped:
@@ -182,15 +205,18 @@ class ProcessSession:
             self.process.call_later_if_alive(_CLEANUP_S, self.process.kill)
 
     def _begin(self) -> None:
+        """On the event loop, note that the function of the current call has begun."""
         self.has_begun = self.is_used = True
         if self._on_begin is not None:
             self._on_begin()
 
     def _finish(self, event: ProcessEvent | None) -> None:
         """End the current request with its last event, or with None because the process has died."""
-        # The result of a stopped function is ignored, so that its caller waits for the death of the process.
-        is_delivered = not self.is_withheld and (event is None or not self.is_stopped)
-        if is_delivered and self._outcome is not None and not self._outcome.done():
+        if self.is_withheld:
+            return
+        if self.is_stopped and event is not None:
+            return  # The result of a stopped function is ignored, so that its caller waits for the process to die.
+        if self._outcome is not None and not self._outcome.done():
             self._outcome.set_result(event)
 
     # ------------------------------------------------------ on the process's thread
@@ -213,7 +239,7 @@ class ProcessSession:
             if self.is_stopped:
                 self.process.kill()
             self._on_loop(self._finish, event)
-        elif kind == "record":
+        elif kind == "record":  # a record of `logging`
             packed_record, structured_message = details
             record = logging.makeLogRecord(unpack_fields(packed_record))
             if structured_message is not None:
@@ -242,7 +268,7 @@ def _forward_to_step(step: RunningStep, kind: str, details: list[Any]) -> None:
             step._note_wait(*details)
         case "spend":
             step.add_spent(*details)
-        case _:
+        case _:  # a part from `send`
             step.send_part(*details)
 
 
@@ -268,18 +294,16 @@ def _environment() -> Environment:
         directory = os.getcwd()
     except FileNotFoundError:
         directory = None
-    path, argv = list(map(str, sys.path)), list(map(str, sys.argv))
     level_by_logger[""] = root.level
-    disabled_level, logs_warnings = root.manager.disable, getattr(warnings.showwarning, "__module__", "") == "logging"
-    run_logging = application_logging.lowest_level, set(application_packages)
     return Environment(
-        directory,
-        dict(os.environ),
-        path,
-        argv,
-        level_by_logger,
-        disabled_level,
-        run_logging,
-        logs_warnings,
-        describe_django(),
+        directory=directory,
+        variables=dict(os.environ),
+        path=list(map(str, sys.path)),
+        argv=list(map(str, sys.argv)),
+        log_levels=level_by_logger,
+        log_disabled=root.manager.disable,
+        own_logging=(application_logging.lowest_level, set(application_packages)),
+        # `logging.captureWarnings` replaces this function.
+        logs_warnings=getattr(warnings.showwarning, "__module__", "") == "logging",
+        django=describe_django(),
     )

@@ -7,6 +7,17 @@ process from exiting. This pool starts another thread instead, and stops the wor
 The pool is also tuned for short steps, where switching between threads costs more than the calls. One thread executes a
 burst of quick calls, and the event loop gets their results together. Meanwhile a second thread, the *watcher*, only
 checks that the queue keeps moving. If the queue stalls, the watcher gives each waiting call a thread of its own.
+
+A *job* is a submitted call. Each thread is in one of these states:
+
+    state      where                      counts in   next state
+    waking     on its way to `_work`      `_waking`   watching or running, as `_wake` has asked
+    watching   `_watch_queue`             `_waking`   running, once the queue is empty or has stalled
+    running    `_run_jobs`                neither     idle, once the queue is empty; or the thread ends
+    idle       blocked on its `wakeup`    `_idle`     waking
+
+The invariant is that `_waking` is at least 1 while a job is queued, so no job depends on a running call to end.
+`_wake` restores it after each change of the queue. `_lock` guards `_waking`, `_idle` and taking a job.
 """
 
 from __future__ import annotations
@@ -35,9 +46,10 @@ _Job: TypeAlias = tuple[asyncio.Future[Any], Callable[[], Any]]
 _Outcome: TypeAlias = tuple[asyncio.Future[Any], Any, BaseException | None]
 """A job's future, what the function returned, and what it raised."""
 
-# The watcher checks the queue every `_WATCH_INTERVAL_S`, and finds it stalled if calls took over `_QUICK_CALL_S` on
-# average.
-_QUICK_CALL_S, _WATCH_INTERVAL_S = 0.000_2, 0.001
+_WATCH_INTERVAL_S = 0.001
+"""How often the watcher checks the queue."""
+_QUICK_CALL_S = 0.000_2
+"""The watcher finds the queue stalled if calls have taken longer than this on average."""
 _REPORT_AFTER_S = 1.0
 """How long an abandoned thread may run before a warning. A step that obeys its stop signal has ended by then."""
 _log = logging.getLogger("osprotocol")
@@ -62,7 +74,8 @@ class StepThreads(Executor):
         _reported: the names of the abandoned steps that a warning has been logged for.
         _outcomes: the outcomes that the event loop has yet to pass to their futures.
         _idle: the wakeup queue of each idle thread. The value put into it says whether to wake as the watcher.
-        _waking: how many threads have been woken or started, and have not looked for a job yet. The watcher counts.
+        _waking: how many threads are waking or watching, and so will look for a job.
+        _is_next_urgent: `hurry_next` has been called since the last `submit`.
         _is_delivery_scheduled: a call of `_deliver_outcomes` is scheduled on the event loop.
         _retiring: the identifiers of the threads that end after their current call.
     """
@@ -104,7 +117,8 @@ class StepThreads(Executor):
         """Call a function in a thread. Return an asyncio future, which `run_in_executor` passes on unchanged."""
         future = self._loop.create_future()
         self._jobs.append((future, partial(fn, *args, **kwargs)))
-        is_urgent, self._is_next_urgent = self._is_next_urgent, False
+        is_urgent = self._is_next_urgent
+        self._is_next_urgent = False
         self._wake(for_each=is_urgent)
         return future
 
@@ -116,7 +130,8 @@ class StepThreads(Executor):
         """
         while True:
             with self._lock:
-                if self._waking >= (len(self._jobs) if for_each else bool(self._jobs)):
+                threads_needed = len(self._jobs) if for_each else bool(self._jobs)  # without `for_each`, 0 or 1
+                if self._waking >= threads_needed:
                     return
                 self._waking += 1
                 if self._idle:
@@ -147,27 +162,33 @@ class StepThreads(Executor):
         thread._daemonic = False  # type: ignore[attr-defined]
         wakeup: SimpleQueue[bool] = SimpleQueue()
         while True:
-            while as_watcher and (jobs_before := len(self._jobs)):
-                with suppress(Empty):
-                    # This is only a sleep: nothing wakes a thread that is not idle.
-                    wakeup.get(timeout=_WATCH_INTERVAL_S)
-                # The queue has stalled if it has shrunk by fewer jobs than quick calls would have finished.
-                if self._jobs and jobs_before - len(self._jobs) < _WATCH_INTERVAL_S / _QUICK_CALL_S:
-                    as_watcher = False
-                    self._wake_loop()
-                    self._wake(for_each=True)
+            if as_watcher:
+                self._watch_queue(wakeup)
             if not self._run_jobs(wakeup):
                 break
             as_watcher = wakeup.get()
         self._threads.discard(thread)
 
+    def _watch_queue(self, wakeup: SimpleQueue[bool]) -> None:
+        """Wait until the queue is empty or has stalled. If it has stalled, wake a thread for each waiting job."""
+        while jobs_before := len(self._jobs):
+            with suppress(Empty):
+                wakeup.get(timeout=_WATCH_INTERVAL_S)  # This is only a sleep: nothing wakes a thread that is not idle.
+            # The queue has stalled if it has shrunk by fewer jobs than quick calls would have finished.
+            if self._jobs and jobs_before - len(self._jobs) < _WATCH_INTERVAL_S / _QUICK_CALL_S:
+                self._wake_loop()
+                self._wake(for_each=True)
+                return
+
     def _run_jobs(self, wakeup: SimpleQueue[bool]) -> bool:
         """Run jobs until there are none, or until one retires the thread. Return whether the thread is kept."""
-        # This thread counts in `_waking` until it has looked for its first job.
-        woken = 1
+        is_waking = True
         while True:
             with self._lock:
-                self._waking, woken = self._waking - woken, 0
+                # Leave `_waking` under the same lock as the first job is taken, so that `_wake` sees both or neither.
+                if is_waking:
+                    self._waking -= 1
+                    is_waking = False
                 job = self._jobs.popleft() if self._jobs else None
                 stays = job is None and len(self._idle) < self._size
                 # Become idle before the loop gets the outcomes, so that the run's next step reuses this thread.
@@ -189,6 +210,7 @@ class StepThreads(Executor):
                 return False
 
     def _call(self, future: asyncio.Future[Any], function: Callable[[], Any]) -> None:
+        """Execute a job, and add its outcome to `_outcomes`."""
         try:
             self._outcomes.append((future, function(), None))
         except BaseException as error:  # noqa: BLE001 - the future passes it to the caller
@@ -218,11 +240,12 @@ class StepThreads(Executor):
         """End the idle threads now, and the others after their call. No call is cancelled."""
         self._garbage.close()
         with self._lock:
-            idle, self._idle, self._size = self._idle, [], 0
+            idle, self._idle = self._idle, []
+            self._size = 0  # No thread becomes idle again, so each ends when it finds no job.
             self._waking += len(idle)
         threads = [thread for thread in list(self._threads) if wait and thread.is_alive()]
         for wakeup in idle:
-            wakeup.put(False)
+            wakeup.put(False)  # not as the watcher
         for thread in threads:
             thread.join()
 
