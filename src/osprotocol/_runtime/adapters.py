@@ -11,6 +11,9 @@ the runtime can change without the adapters. If an adapter needs more, add an op
 
 A *verdict* is the recorded rule for a tool call, such as to allow it or to ask a person. *Parts* are the output that a
 step streams, such as tokens. The *content* of an operation is the data that it is about, such as a prompt.
+
+A *pass* is one call of the workflow's function. A *retry* of a failed run frees the positions of the operations that
+it executes again. Their records are *set aside*, and a call at any position may still reuse them.
 """
 
 from __future__ import annotations
@@ -115,6 +118,7 @@ class WorkflowRun:
     @property
     def may_lack_verdicts(self) -> bool:
         """Whether a release up to 0.2.0, which stored no verdicts, may have executed a part of the run."""
+        # Later releases count the random values that they generate, so that count identifies their runs.
         return not counts_generated_values(self._attempt.history, self._attempt.claim.state)
 
     @property
@@ -201,13 +205,13 @@ class WorkflowRun:
         """
         attempt = self._attempt
         stream = attempt.worker.running.parts
-        step_parts = StepParts(attempt.journal, name, key, 1)
+        step_parts = StepParts(attempt.journal, name, position=key, attempt=1)
         for part in parts:
             step_parts.add(part)
 
         def send() -> None:
             if replaces:
-                stream.discard(StepParts(attempt.journal, name, key, 1), is_replaced=True)
+                stream.discard(StepParts(attempt.journal, name, position=key, attempt=1), is_replaced=True)
             if step_parts.sent:
                 stream.end(step_parts)
 
@@ -398,17 +402,18 @@ class NextCall(NamedTuple):
     @classmethod
     def of_step(cls, name: str, call: object, content: Any = None) -> NextCall:
         """Describe the step that `call_as_step` would execute for these arguments."""
-        return cls("ctx.step", (step(name=name)(_placeholder_step), (call,), {}), content)
+        function, args, kwargs = step(name=name)(_placeholder_step), (call,), dict[str, Any]()
+        return cls("ctx.step", (function, args, kwargs), content)
 
     @classmethod
     def of_host(cls, key: str | None, content: Any = None) -> NextCall:
         """Describe a nested `ctx.host`."""
-        return cls("ctx.host", (None, key), content)
+        return cls("ctx.host", (None, key), content)  # The first argument does not identify the call.
 
     @classmethod
     def of_approval(cls, prompt: str, payload: Any) -> NextCall:
         """Describe a `ctx.wait_for_approval`."""
-        return cls("ctx.wait_for_approval", (prompt, None, payload))
+        return cls("ctx.wait_for_approval", (prompt, None, payload))  # The second argument does not identify the call.
 
 
 def _placeholder_step(call: object) -> None:
@@ -436,7 +441,7 @@ class AgentHost:
 
     @property
     def has_old_steps(self) -> bool:
-        """Whether a 0.1 release (up to commit 62416b8) began the outermost `ctx.host`. It is the same in every pass."""
+        """Whether release 0.1 began the outermost `ctx.host`. It is the same in every pass."""
         return self._numbering.has_old_steps
 
     @property

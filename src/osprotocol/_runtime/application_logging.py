@@ -39,7 +39,9 @@ def is_only_for_runs(logger: logging.Logger, level: int) -> bool:
     A level that the application has set on the logger or on another of its ancestors is respected, as is
     `logging.disable`.
     """
-    if not lowest_level <= level < logging.root.level or level <= logger.manager.disable or logger.disabled:
+    if not lowest_level <= level < logging.root.level:
+        return False
+    if level <= logger.manager.disable or logger.disabled:
         return False
     # Find the logger that determines the effective level.
     while logger.parent is not None and not logger.level:
@@ -62,8 +64,10 @@ def wrap_is_enabled_for(original: Callable[..., bool], is_in_run: Callable[[], o
             return False
         module = calling_module(skipped_packages=_FRONT_ENDS)
         is_library = is_installed(module) or is_infrastructure(module)
+        if not is_library:
+            return True
         # The application may itself be installed, so its packages count too, by the calling module or by the logger's
         # name.
-        return not is_library or not application_packages.isdisjoint(map(package_of, (module, self.name)))
+        return not application_packages.isdisjoint(map(package_of, (module, self.name)))
 
     return is_enabled_for

@@ -3,6 +3,9 @@
 Some agent frameworks pass no `deps` to a tool, so the tool changes the workflow's local variables instead. A replay
 skips the tool and would lose those changes, so the adapter finds the variables here and tracks them as shared state.
 Anything that exists outside the run, such as a module's globals, is left out.
+
+`ModuleScope.reaches` (`calls/describe.py`) says whether an object exists outside the run. An *atom* is an immutable
+value without parts to search, such as a string; see `_values/inspection/kinds.py`.
 """
 
 from __future__ import annotations
@@ -65,18 +68,23 @@ class VariableSearch:
             self._add_variable("self", value.__self__)
             self._search(value.__func__)
         elif isinstance(value, partial):
-            for name, item in (*enumerate(value.args), *value.keywords.items()):
-                self._add_variable(str(name), item)
+            for name, argument in (*enumerate(value.args), *value.keywords.items()):
+                self._add_variable(str(name), argument)
             self._search(value.func)
         elif isinstance(value, dict | list | tuple):
-            for item in tuple(value.values() if isinstance(value, dict) else value):
-                self._search(item)
-        elif type(value).__module__.partition(".")[0] in self._libraries:
+            members = tuple(value.values() if isinstance(value, dict) else value)
+            for member in members:
+                self._search(member)
+        elif self._is_library_object(value):
             self._search(attributes_of(value))
-        elif callable(value) and not isinstance(value, type) and self._is_user_callback(value, type(value).__module__):
-            self._add_variable("self", value)
+        elif callable(value) and not isinstance(value, type) and self._accept_callback(value, type(value).__module__):
+            self._add_variable("self", value)  # An object with `__call__` can change its own attributes.
 
-    def _is_user_callback(self, callback: Any, module: str) -> bool:
+    def _is_library_object(self, value: Any) -> bool:
+        top_level_package, _, _ = type(value).__module__.partition(".")
+        return top_level_package in self._libraries
+
+    def _accept_callback(self, callback: Any, module: str) -> bool:
         """Return whether a callback is the user's, as opposed to a framework's or an installed decorator's wrapper.
 
         If the callback is the user's and its module is installed, this also sets `has_installed_callback`.
@@ -89,7 +97,7 @@ class VariableSearch:
 
     def _search_function(self, function: FunctionType) -> None:
         """Collect the closure variables and default arguments of a function."""
-        is_user_callback = self._is_user_callback(function, function.__globals__.get("__name__", ""))
+        is_user_callback = self._accept_callback(function, function.__globals__.get("__name__", ""))
         for name, cell in cells_of(function):
             # A variable of a library, or one that exists outside the run, is not tracked. It may still hold a callback.
             if not is_user_callback or self._scope.reaches(cell):
@@ -104,8 +112,7 @@ class VariableSearch:
 
     def _add_variable(self, name: str, value: Any) -> None:
         """Track a variable's value if it is mutable data of this run, or search it if it may hold callbacks."""
-        is_library_object = type(value).__module__.partition(".")[0] in self._libraries
-        if is_library_object or isinstance(value, FunctionType | MethodType | partial):
+        if self._is_library_object(value) or isinstance(value, FunctionType | MethodType | partial):
             self._search(value)
         elif kind_of(value) != "atom" and not any(value is collected for collected in self._variables.objects.values()):
             is_osprotocol_object = type(value).__module__.startswith("osprotocol.")  # for example, the workflow's `ctx`

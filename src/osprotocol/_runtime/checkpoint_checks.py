@@ -51,9 +51,10 @@ def check_may_use_checkpoint(
     """
     if conflict is not None:
         raise WorkflowDefinitionError(f"step {step!r}", conflict)
-    inner_call, (_, args, kwargs) = direct_call.get(), call
+    inner_call = direct_call.get()  # The step or task that is being called as a plain function, if any.
     if inner_call is None:
         return
+    _, args, kwargs = call
     # A decorator above `@step` also calls the step as a plain function. That is still the running step's own call if it
     # has the same name and the very same argument objects.
     has_same_shape = len(inner_call.args) == len(args) and [*inner_call.kwargs] == [*kwargs]
@@ -93,7 +94,7 @@ def dump_checkpoint(step: str, value: Any) -> str:
         LimitExceededError: the JSON is too large.
     """
     description = f"the checkpoint of step {step!r}"
-    if (problem := _find_non_json(value, "$", 0)) is not None:
+    if (problem := _find_non_json(value, path="$", depth=0)) is not None:
         raise InvalidValueError(description, (problem,))
     text = encode(value)
     # ASCII has one byte per character, so the usual case needs no encoded copy.
@@ -113,7 +114,8 @@ def _find_non_json(value: Any, path: str, depth: int) -> tuple[str, str] | None:
         return find_problem(value, path, depth)
     if not isinstance(value, dict | list | tuple):
         return path, f"{type(value).__name__} is not JSON data; {_ADVICE}"
-    for key, part in value.items() if isinstance(value, dict) else enumerate(value):
+    parts = value.items() if isinstance(value, dict) else enumerate(value)
+    for key, part in parts:
         if isinstance(value, dict) and (not isinstance(key, str) or find_problem(key)):
             return path, f"has the key {key!r:.40}, but JSON has only text keys"
         if (problem := _find_non_json(part, path_to(path, key), depth + 1)) is not None:

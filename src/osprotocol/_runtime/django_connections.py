@@ -29,6 +29,8 @@ T = TypeVar("T")
 
 DJANGO_MODULE: Final = "django.db"
 """The module whose presence in `sys.modules` shows that Django is in use. Callers test that first to save a call."""
+_DEFAULT_POOL_SIZE = 4
+"""The size of a pool of psycopg_pool that has no options."""
 _POOL_IDLE_S = 1.0
 """How long Django's connection pools must be unused before they are closed."""
 
@@ -85,9 +87,7 @@ def max_step_threads(concurrency: int) -> int:
             upper_bounds.append(limits.DJANGO_STEP_THREADS)
         if pool := database.get("OPTIONS", {}).get("pool"):  # a step that waits for the pool fails after 30 seconds
             pool_options = pool if isinstance(pool, dict) else {}
-            upper_bounds.append(
-                pool_options.get("max_size") or pool_options.get("min_size") or 4
-            )  # the default of psycopg_pool
+            upper_bounds.append(pool_options.get("max_size") or pool_options.get("min_size") or _DEFAULT_POOL_SIZE)
     return min(upper_bounds)
 
 
@@ -276,7 +276,8 @@ class _IdlePoolCloser:
         """End a `hold`, and start the idle timer if there are pools that may be closed."""
         with self._lock:
             self._hold_count -= 1
-            if self._timer is None and (self.are_only_for_steps or process_exit.is_ours) and self._pools_by_alias():
+            may_close = self.are_only_for_steps or process_exit.is_ours  # The latter is true under `osp`.
+            if self._timer is None and may_close and self._pools_by_alias():
                 self._start_idle_timer()
 
     def _start_idle_timer(self) -> None:
@@ -291,7 +292,8 @@ class _IdlePoolCloser:
             if self._hold_count or self._was_used:
                 self._start_idle_timer()
                 return
-            self._timer, pools_by_alias = None, self._pools_by_alias()
+            self._timer = None
+            pools_by_alias = self._pools_by_alias()
             idle_pools = [pools_by_alias.pop(alias) for alias in list(pools_by_alias)]
         for pool in idle_pools:
             pool.close()

@@ -4,6 +4,9 @@ Exceptions come from the user's code, so their text may be huge or invalid Unico
 functions here return text of bounded length, and tracebacks with only the user's frames. They also keep the notes that
 name *failed items*, the inputs of a fan-out such as `ctx.map` for which a step failed, and decide whether an error
 rules out a retry.
+
+A `RecordedTraceback` is the cause of the error that a workflow gets for a failed step or child run. Its text is the
+traceback that was stored with that failure.
 """
 
 from __future__ import annotations
@@ -43,7 +46,9 @@ def text_of(error: BaseException) -> str:
                 f"{type(member).__name__}: {text_of(member)}" for member in error.exceptions[:_MAX_NAMED_MEMBERS]
             ]
             omitted_count = len(error.exceptions) - _MAX_NAMED_MEMBERS
-            text = f"{text}: {'; '.join(members)}{f'; and {omitted_count} more' if omitted_count > 0 else ''}"
+            if omitted_count > 0:
+                members.append(f"and {omitted_count} more")
+            text = f"{text}: {'; '.join(members)}"
     except Exception as str_error:  # noqa: BLE001 - the user's code may raise anything
         text = f"(its text cannot be had: {type(str_error).__name__})"
     # The round trip replaces lone surrogates, which UTF-8 cannot encode.
@@ -73,7 +78,8 @@ def error_info(error: BaseException) -> dict[str, Any]:
 
 def note_items(error: BaseException, items: Sequence[str]) -> None:
     """Add notes that name failed items to an exception, replacing any from an earlier raise of the same object."""
-    attributes = remove_item_notes(vars(error))  # `add_note` fails on a frozen dataclass
+    attributes = vars(error)  # `add_note` fails on a frozen dataclass
+    remove_item_notes(attributes)
     if items:
         attributes["__notes__"] = [*attributes.get("__notes__", ()), *items]
         attributes[_FAILED_ITEMS] = tuple(items)
@@ -126,7 +132,9 @@ def traceback_of(error: BaseException, *, include_recorded: bool = True) -> str 
     try:
         description = traceback.TracebackException.from_exception(error, compact=True)
     except Exception:  # noqa: BLE001 - a `__getattr__` may raise anything, as that of a restored `HTTPError` does
-        stand_in = type(type(error).__name__, (Exception,), {"__module__": type(error).__module__})(text_of(error))
+        # Describe a plain exception with the same class name, text and traceback instead.
+        stand_in_class = type(type(error).__name__, (Exception,), {"__module__": type(error).__module__})
+        stand_in = stand_in_class(text_of(error))
         description = traceback.TracebackException(type(stand_in), stand_in, error.__traceback__)
     if not _keep_user_frames(description, error, include_recorded=include_recorded):
         return None
@@ -146,6 +154,7 @@ def _keep_user_frames(
     Return whether any frame is left. Unless `include_recorded` is true, also remove each cause that is a
     `RecordedTraceback`.
     """
+    # Walk the description and the exceptions in step, because only the exceptions have the real frames.
     pending: list[tuple[traceback.TracebackException | None, BaseException | None]] = [(description, error)]
     has_frames = False
     while pending:
@@ -184,8 +193,10 @@ def is_terminal(error: BaseException, enclosing_ids: frozenset[int] = frozenset(
     while current is not None and id(current) not in seen:
         seen.add(id(current))
         override: bool | None = getattr(current, "__osp_terminal__", None)
-        if override is not None or isinstance(current, TerminalError) or debugger.is_quit(current):
+        if override is not None:
             return override is not False
+        if isinstance(current, TerminalError) or debugger.is_quit(current):
+            return True
         if isinstance(current, BaseExceptionGroup):
             return all(is_terminal(member, frozenset(seen)) for member in current.exceptions)
         current = current.__cause__ or current.__context__

@@ -7,6 +7,9 @@ to leave a run to a worker whose code still matches its journal. Each worker adv
 - ``accepts``: every workflow that the worker has imported, by name, as a list of the fields of `Definition`.
 - ``queues``: the names of the worker's queues.
 
+A workflow's *code* is a string that identifies its version. A *target* is a workflow that the worker was started for.
+It is selected only if the worker also serves the queue that it declares.
+
 A worker executes the runs of its selected workflows, and their descendants if it serves their queues. Rows of earlier
 releases lack some columns and fields. Parsed columns are cached, so callers must not modify the results.
 """
@@ -104,36 +107,43 @@ class Peer(NamedTuple):
 
     def handles_callbacks_of(self, run: RunState) -> bool:
         """Return whether the worker calls the callbacks of a run: it has them, and it serves the run's queue."""
-        _, definitions = definitions_in(self.workflows, self.accepts)
-        if run.queue is not None:
-            definitions = imported_definitions_in(self.accepts) if self.serves(run.workflow, run.queue) else {}
-        return run.workflow in definitions and definitions[run.workflow].has_callbacks
+        definition = self._definition_in_queue_of(run)
+        return definition is not None and definition.has_callbacks
+
+    def _definition_in_queue_of(self, run: RunState) -> Definition | None:
+        """Return the worker's definition of a run's workflow; None if it has none, or lacks the run's queue."""
+        if run.queue is None:
+            _, served = definitions_in(self.workflows, self.accepts)
+            return served.get(run.workflow)
+        # A queue that was chosen at the start replaces the queue that the workflow declares.
+        if self.serves(run.workflow, run.queue):
+            return imported_definitions_in(self.accepts)[run.workflow]
+        return None
 
     def takes_runs(self, now: int) -> bool:
         """Return whether the worker claims runs: it is responsive, is not stopping, and has threads left."""
         # Workers of earlier releases do not report their health.
         if self.abandoned_threads is None:
             return True
-        is_responsive = silent_since(self.seen_at, None, now) is None
+        is_responsive = silent_since(self.seen_at, holds_since=None, now=now) is None
         return is_responsive and self.stopped_at is None and self.abandoned_threads <= limits.ABANDONED_THREADS
 
     def definition_for(self, run: RunState, load: RunLoader) -> Definition | None:
         """Return the definition with which the worker would execute a run, or None if it would not execute the run."""
-        selected, definitions = definitions_in(self.workflows, self.accepts)
-        # A queue that was chosen at the start replaces the queue that the workflow declares.
-        if run.queue is not None:
-            definitions = imported_definitions_in(self.accepts) if self.serves(run.workflow, run.queue) else {}
+        definition = self._definition_in_queue_of(run)
+        if definition is None or run.format > self.format:
+            return None
+        selected, _ = definitions_in(self.workflows, self.accepts)
         # The run's workflow, or that of an ancestor, may be a target whose declared queue the worker does not serve.
         if run.workflow not in selected:
             selected = _with_targets(selected, self.accepts)
-        definition = definitions.get(run.workflow) if run.format <= self.format else None
-        return definition if definition is not None and is_selected(run, selected, load) else None
+        return definition if is_selected(run, selected, load) else None
 
 
 def codes_in(workflows: str) -> dict[str, Any]:
     """Return the code of each workflow that a worker has selected, by name, from its column ``workflows``."""
     decoded: Any = decode_or(workflows, object, {})
-    if isinstance(decoded, list):  # the first release stored only names
+    if isinstance(decoded, list):  # an early 0.1 release stored only names
         return {name: "" for name in decoded if isinstance(name, str)}
     return decoded if isinstance(decoded, dict) else {}
 
@@ -147,7 +157,7 @@ def definitions_in(workflows: str, accepts: str | None) -> tuple[frozenset[str],
     codes = codes_in(workflows)
     # An earlier release does not say whether a code is a version or a digest. Using it as the version is harmless,
     # because a digest never equals the version of a run.
-    definitions = {name: Definition(str(code), str(code), str(code)) for name, code in codes.items()}
+    definitions = {name: Definition(str(code), input_code=str(code), version=str(code)) for name, code in codes.items()}
     definitions |= {
         name: definition for name, definition in imported_definitions_in(accepts).items() if definition.is_served
     }
@@ -238,4 +248,7 @@ def silent_since(seen_at: int, holds_since: int | None, now: int) -> int | None:
     max_silence_us = limits.SILENT_WORKER_MS * US_PER_MS
     if holds_since is not None and now - max(seen_at, holds_since) > max_silence_us:
         return max(seen_at, holds_since)
-    return seen_at if now - seen_at > limits.IDLE_HEARTBEAT_MS * US_PER_MS + max_silence_us else None
+    # Any worker is overdue once it has also missed the rare heartbeat of an idle worker.
+    if now - seen_at > limits.IDLE_HEARTBEAT_MS * US_PER_MS + max_silence_us:
+        return seen_at
+    return None

@@ -3,6 +3,9 @@
 Error trackers read an exception's attributes and the variables of its frames, so redacting the logged text is not
 enough. A copy keeps the type, the user's frames and the causes, but has a redacted text and neither attributes nor
 variables. `cause_of` uses such a copy to describe why a run failed.
+
+A workflow never gets the exception that its step raised, but one that is rebuilt from the journal. The cause of that
+error is a `RecordedTraceback`, and `failed_steps` leads from there back to the original.
 """
 
 from __future__ import annotations
@@ -22,7 +25,10 @@ from osprotocol._values.redaction import redact_text
 from osprotocol._values.tagged.class_names import STAND_IN_MARKER
 from osprotocol.errors import RecordedTraceback, StepFailedError, StepTimedOutError
 
-_MOST_ERRORS, _MOST_FRAMES = 30, 100
+_MAX_ERRORS = 30
+"""How many exceptions of one chain are examined or copied."""
+_MAX_FRAMES = 100
+"""How many frames the traceback of a copy has at most."""
 _TRACEBACK_HEADING = "Traceback (most recent call last):\n"
 _GROUP_HEADING = "+ Exception Group Traceback"
 _FRAME = re.compile(r'^  File "(.+)", line (\d+),? in (.+)$', re.MULTILINE)
@@ -50,37 +56,46 @@ failed_steps: WeakKeyDictionary[BaseException, FailedStep] = WeakKeyDictionary()
 
 def cause_of(error: BaseException) -> Cause:
     """Return why a run failed. If the workflow only let a step's error propagate, describe what the step raised."""
-    step, error_type = None, type(error).__name__
-    for linked in chain_of(error):
-        failed_step = failed_steps.get(linked) if isinstance(linked, RecordedTraceback) else None
-        if failed_step is not None or isinstance(linked, StepFailedError | StepTimedOutError):
-            step = failed_step.name if failed_step is not None else vars(linked).get("step")
-            error_type = (
-                failed_step.error_type
-                if failed_step is not None
-                else vars(linked).get("error_type", type(linked).__name__)
-            )
-            break
+    step, error_type = _step_and_error_type(error)
     # Only the error that an operation raises in the workflow has a position, so the workflow has not wrapped this
     # error.
     recorded = error.__cause__ if "__osp_position__" in vars(error) else None
-    copy = redacted_copy(recorded if isinstance(recorded, RecordedTraceback) and recorded in failed_steps else error)
+    is_from_step = isinstance(recorded, RecordedTraceback) and recorded in failed_steps
+    copy = redacted_copy(recorded if recorded is not None and is_from_step else error)
+    # For each exception in the chain, take the innermost frame of the user's code, if it has one.
     locations = [
         (frame.file, frame.line) for linked in chain_of(copy) for frame in user_entries_in(linked.__traceback__)[-1:]
     ]
     return Cause(step, error_type, tuple(locations), copy, tuple(failed_items_of(error)))
 
 
+def _step_and_error_type(error: BaseException) -> tuple[str | None, str]:
+    """Return the name of the first failed step in an error's chain, and the name of the class that the step raised.
+
+    Without such a step, return None and the name of the error's own class.
+    """
+    for linked in chain_of(error):
+        if isinstance(linked, RecordedTraceback) and (failed_step := failed_steps.get(linked)) is not None:
+            return failed_step.name, failed_step.error_type
+        if isinstance(linked, StepFailedError | StepTimedOutError):
+            return vars(linked).get("step"), vars(linked).get("error_type", type(linked).__name__)
+    return None, type(error).__name__
+
+
 def chain_of(error: BaseException) -> Iterator[BaseException]:
-    """Yield an exception and its causes, including the first member of each group, up to `_MOST_ERRORS` in all."""
+    """Yield an exception and its causes, including the first member of each group, up to `_MAX_ERRORS` in all."""
     pending, seen = [error], set[int]()
-    while pending and len(seen) < _MOST_ERRORS:
-        if id(current := pending.pop()) not in seen:
-            seen.add(id(current))
-            yield current
-            cause = current.__cause__ if current.__suppress_context__ else current.__context__
-            pending += [] if cause is None else [cause]
-            pending += current.exceptions[:1] if isinstance(current, BaseExceptionGroup) else ()
+    while pending and len(seen) < _MAX_ERRORS:
+        current = pending.pop()
+        if id(current) in seen:
+            continue
+        seen.add(id(current))
+        yield current
+        cause = current.__cause__ if current.__suppress_context__ else current.__context__
+        if cause is not None:
+            pending.append(cause)
+        if isinstance(current, BaseExceptionGroup):
+            pending += current.exceptions[:1]
 
 
 def redacted_copy(error: BaseException) -> BaseException:
@@ -107,13 +122,14 @@ def _copy_chain(error: BaseException, seen: set[int]) -> BaseException:
         )
     copy = _copy_one(error, seen)
     notes = vars(error).get("__notes__")
-    for note in notes if isinstance(notes, list) else ():
-        vars(copy).setdefault("__notes__", []).append(_redacted(str(note)))
+    if isinstance(notes, list):
+        for note in notes:
+            vars(copy).setdefault("__notes__", []).append(_redacted(str(note)))
     if REMOTE_TRACEBACK in vars(error):
         return _with_recorded_traceback(copy, vars(error)[REMOTE_TRACEBACK] or "")
     link = "__cause__" if error.__suppress_context__ else "__context__"
     cause = getattr(error, link)
-    if cause is not None and id(cause) not in seen and len(seen) < _MOST_ERRORS:
+    if cause is not None and id(cause) not in seen and len(seen) < _MAX_ERRORS:
         BaseException.__setattr__(copy, link, _copy_chain(cause, seen))  # `setattr` would fail on a frozen dataclass.
     return copy.with_traceback(_traceback_of(user_entries_in(error.__traceback__)))
 
@@ -130,7 +146,8 @@ def _copy_one(error: BaseException, seen: set[int]) -> BaseException:
     """
     cls = type(error)
     if isinstance(error, BaseExceptionGroup):
-        members = [_copy_chain(member, seen) for member in error.exceptions[: max(1, _MOST_ERRORS - len(seen))]]
+        member_count = max(1, _MAX_ERRORS - len(seen))  # A group cannot be empty.
+        members = [_copy_chain(member, seen) for member in error.exceptions[:member_count]]
         return BaseExceptionGroup(_redacted(error.message), members)
     if isinstance(error, RecordedTraceback):
         return RecordedTraceback(_redacted(error.traceback))
@@ -142,12 +159,14 @@ def _copy_one(error: BaseException, seen: set[int]) -> BaseException:
     )
     # Try the redacted arguments, and then the text as the only argument. A class with a finalizer is not instantiated,
     # because the finalizer would run on an object that was never initialized.
-    for args in () if hasattr(cls, "__del__") else (plain_args, (text,)):
+    candidates = () if hasattr(cls, "__del__") else (plain_args, (text,))
+    for args in candidates:
         with suppress(Exception):  # the class is the user's, and its methods may raise anything
             # The class may be a singleton, and the original must not be changed.
             if (copy := cls.__new__(cls)) is error:
                 break
             BaseException.__init__(copy, *args)
+            # Formatting the copy only tests that a log handler can do so without an error.
             if str(copy) == text and traceback.format_exception_only(copy):
                 return copy
     return _stand_in(cls.__qualname__, cls.__module__, text)
@@ -155,9 +174,8 @@ def _copy_one(error: BaseException, seen: set[int]) -> BaseException:
 
 def _stand_in(name: str, module: str, text: str) -> BaseException:
     """Return an exception with this text, of a new class that has the given qualified name and module."""
-    cls = type(
-        name.rpartition(".")[2], (Exception,), {"__module__": module, "__qualname__": name, STAND_IN_MARKER: True}
-    )
+    _, _, bare_name = name.rpartition(".")
+    cls = type(bare_name, (Exception,), {"__module__": module, "__qualname__": name, STAND_IN_MARKER: True})
     stand_in: BaseException = cls(text)
     return stand_in
 
@@ -171,8 +189,11 @@ def _with_recorded_traceback(copy: BaseException, text: str) -> BaseException:
     cause_text, _, last_stack = text.rpartition(f"\n{_TRACEBACK_HEADING}")
     matches = [] if _GROUP_HEADING in last_stack else _FRAME.findall(last_stack)
     frames = [TracebackEntry(file, int(line), function) for file, line, function in matches]
-    # Drop the last paragraph, which is Python's sentence that joins the two tracebacks.
-    cause_text = cause_text.strip().rpartition("\n\n")[0] if frames else text
+    if frames:
+        # Drop the last paragraph, which is Python's sentence that joins the two tracebacks.
+        cause_text, _, _ = cause_text.strip().rpartition("\n\n")
+    else:
+        cause_text = text
     if cause_text:
         BaseException.__setattr__(copy, "__cause__", RecordedTraceback(_redacted(cause_text)))
     return copy.with_traceback(_traceback_of(frames))
@@ -180,4 +201,4 @@ def _with_recorded_traceback(copy: BaseException, text: str) -> BaseException:
 
 def _traceback_of(frames: list[TracebackEntry]) -> TracebackType | None:
     """Return a traceback of the innermost frames, without their variables."""
-    return build_traceback(frames[-_MOST_FRAMES:])
+    return build_traceback(frames[-_MAX_FRAMES:])

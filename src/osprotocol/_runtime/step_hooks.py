@@ -20,6 +20,7 @@ from osprotocol.errors import WorkflowDefinitionError
 from osprotocol.workflow import StepDefinition, running
 
 Hook = Callable[[Any], Any]
+_DID_NOT_YIELD = object()
 
 
 class HookStack(ExitStack):
@@ -50,11 +51,11 @@ class HookStack(ExitStack):
         returned = hook(running.get())
         # A hook that has `@contextmanager` returns an object whose attribute `gen` is the generator.
         generator: Any = getattr(returned, "gen", returned)
-        # `self` is only a sentinel for a generator that ends without yielding.
-        if next(generator, self) is not self:
+        if next(generator, _DID_NOT_YIELD) is not _DID_NOT_YIELD:
             try:
                 yield
             except BaseException as error:
+                # Raise the error at the hook's `yield`. If the hook swallows it or yields again, it still counts.
                 with suppress(StopIteration):
                     generator.throw(error)
                     generator.close()
@@ -62,8 +63,8 @@ class HookStack(ExitStack):
             try:
                 generator.send(self.result)
             except StopIteration:
-                return
-            generator.close()
+                return  # The hook has ended after its only `yield`.
+            generator.close()  # The hook has yielded a second time.
         raise WorkflowDefinitionError(f"around_step hook {qualified_name(hook)}", "it must yield exactly once")
 
 
@@ -71,7 +72,7 @@ def with_hooks(definition: StepDefinition, hooks: tuple[Hook, ...]) -> StepDefin
     """Return a copy of a step's definition whose function runs inside the hooks.
 
     The hooks end only after a returned coroutine has finished and any iterators in the result have been read, because
-    both still run the step's code.
+    both still run the step's code. `definition.result.drain` reads those iterators.
     """
 
     async def finish(entered: HookStack, stack: ExitStack, coroutine: Coroutine[Any, Any, Any]) -> Any:

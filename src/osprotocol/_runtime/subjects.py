@@ -66,6 +66,7 @@ def subject_of(content: Any, reader: ContentReader | None = None) -> Subject:
     if content is None:
         return Subject()
     text = canonical_json((reader or ContentReader()).read(content))
+    # Each time becomes the byte 1, and each name or date the byte 0. JSON contains neither.
     timeless, clock_count = _CLOCK.subn(b"\1", text)
     # The names must be replaced before the dates, whose patterns look for the zero byte.
     for name in _DAY_AND_MONTH_NAMES:

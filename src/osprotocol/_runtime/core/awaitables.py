@@ -39,9 +39,10 @@ class ContextOperation(Coroutine[Any, Any, Any]):
         # `_body` becomes None once the operation has started or was discarded.
         self._body: Callable[..., Coroutine[Any, Any, Any]] | None = body
         self._arguments = arguments
-        self._generator: Any = None
+        self._generator: Any = None  # Set only if asyncio drives the operation through `send` or `throw`.
         # Frame 1 is the method of the context, and frame 2 is the code that has called it.
         frame = sys._getframe(2)
+        # The operation counts as unawaited until it starts or is discarded. A `CallSite` is a plain tuple for speed.
         self._call_site = attempt.diagnostics.unawaited[hash(self)] = name, frame.f_code, frame.f_lasti
 
     def __await__(self) -> Generator[Any, Any, Any]:
@@ -54,6 +55,7 @@ class ContextOperation(Coroutine[Any, Any, Any]):
         # A task inside `ctx.host` is not a branch, so the hosted code performs the operation in a new branch.
         if hosted is not None and hosted.claim is attempt.claim and attempt.scheduler.current_branch() is None:
             return hosted.perform(self._call_site, body, self._arguments).__await__()
+        # Code that keeps swallowing `Unwind` can only be stopped by never resuming it; see `driver.py`.
         if attempt.diagnostics.ignores_unwind:
             return Abandoned().__await__()
         try:
@@ -119,7 +121,9 @@ class ContextOperation(Coroutine[Any, Any, Any]):
     __bool__ = __str__ = _raise_not_awaited
 
     def __eq__(self, other: object) -> bool:
-        return self is other or (not isinstance(other, ContextOperation) and self._raise_not_awaited())
+        if isinstance(other, ContextOperation):
+            return self is other
+        self._raise_not_awaited()
 
     # This hash is the key in `Diagnostics.unawaited`. It is as unique as `id`, which would call every audit hook of the
     # process.

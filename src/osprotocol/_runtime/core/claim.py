@@ -91,19 +91,21 @@ class Claim:
         self._on_lost: Callable[[], None] | None = None
 
     def move(self, trigger: Trigger) -> None:
-        """Move to the phase that follows a trigger.
+        """Move to the phase that follows a trigger; `phases.py` has the table.
 
         A final phase ignores every trigger, because callbacks may still fire after the attempt is over.
 
         Raises:
             RuntimeError: the current phase has no transition for the trigger.
         """
-        if not self.is_over:
-            if trigger not in TRANSITIONS[self.phase]:
-                raise RuntimeError(f"the attempt of run {self.id} is {self.phase}, which has no {trigger!r}")
-            self.phase = TRANSITIONS[self.phase][trigger]
-            if self.phase not in TRANSITIONS:
-                self.is_over, self._on_lost = True, None  # Dropping the callback breaks a reference cycle.
+        if self.is_over:
+            return
+        if trigger not in TRANSITIONS[self.phase]:
+            raise RuntimeError(f"the attempt of run {self.id} is {self.phase}, which has no {trigger!r}")
+        self.phase = TRANSITIONS[self.phase][trigger]
+        if self.phase not in TRANSITIONS:  # The new phase is final.
+            self.is_over = True
+            self._on_lost = None  # Dropping the callback breaks a reference cycle.
 
     def update(self, state: RunState) -> bool:
         """Store a newly committed state of the run, and return whether the claim still holds."""

@@ -4,6 +4,8 @@ The code may forget an `await`, ignore a rejected approval, swallow the `Unwind`
 which awaits something other than a context operation and so cannot be replayed. Raising an error is not enough, because
 the code could catch it. So an error that is recorded here also blocks all further operations, and fails the attempt
 whatever the code returns.
+
+`Unwind` (`_runtime/signals.py`) is the `BaseException` that makes the code of a parked or lost run leave memory.
 """
 
 from __future__ import annotations
@@ -65,7 +67,8 @@ class Diagnostics:
         self.error: OSProtocolError | None = None
         self.unawaited: dict[int, CallSite] = {}
         self.unread_rejections: dict[str, UnreadRejection] = {}
-        self.ignores_unwind, self._unwinds_raised = False, 0
+        self.ignores_unwind = False
+        self._unwinds_raised = 0
 
     def record(self, error: E) -> E:
         """Remember an error unless there is an earlier one, and return it so that the caller can raise it.
@@ -95,7 +98,7 @@ class Diagnostics:
         self.unread_rejections.pop(position, None)
 
     def on_never_awaited(self, operation: int) -> None:
-        """Record a misuse for an operation that was garbage-collected without having started.
+        """Record a misuse for an operation, given by its hash, that was garbage-collected without having started.
 
         Code that is being unwound or was stopped is excused, because it had no chance to await the operation.
         """

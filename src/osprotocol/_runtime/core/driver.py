@@ -62,11 +62,22 @@ def drive(
 ) -> Generator[Any, Any, Any]:
     """Run a branch's coroutine to its end as `await` would, and report each suspension to the scheduler.
 
+    Each round of the loop resumes the code, classifies what it awaits next, and passes that on to the branch's task.
+    This is one function for speed, because every suspension passes through it.
+
+    Args:
+        code: the coroutine.
+        branch: the branch that runs the coroutine.
+        stall: told when the code is running, so that the worker can name code that blocks the event loop.
+        eviction: unwinds a parked run whose code is woken.
+        cancellation: cancels a stopped branch that makes a foreign await.
+        diagnostics: reports foreign awaits.
+
     Returns:
         The coroutine's result.
     """
     scheduler, claim = eviction.scheduler, eviction.scheduler.claim
-    error: BaseException | None = None
+    error: BaseException | None = None  # What to raise in the code when it is resumed next.
     while True:
         stall.branch, stall.since = branch, monotonic_s()
         try:
@@ -81,7 +92,7 @@ def drive(
             raise Unwind
         if isinstance(awaited, Wait):
             scheduler.on_branch_suspended(branch, code)
-        elif branch.step is None:
+        elif branch.step is None:  # This is a foreign await.
             error = diagnostics.on_foreign_await(code, awaited)
             # A strict workflow gets the error raised in its code, and the await does not happen.
             if error is not None:
@@ -89,7 +100,7 @@ def drive(
             if branch.is_stopped and not claim.is_over:
                 cancellation.cancel_foreign_await(branch)
             scheduler.set_awaits_foreign(branch, True)
-        elif branch in stall.blocked_s:
+        elif branch in stall.blocked_s:  # An async step may await anything.
             stall.blocked_s[branch] += monotonic_s() - stall.since
         try:
             yield awaited
@@ -104,6 +115,7 @@ def drive(
             error = Unwind()
         elif is_cancelled:
             error = diagnostics.on_foreign_await(code, awaited) or error
+        # In these two cases asyncio has resumed the branch, so the scheduler does not count it as runnable yet.
         if branch.is_in_foreign_await or is_cancelled:
             scheduler.set_awaits_foreign(branch, False)
 

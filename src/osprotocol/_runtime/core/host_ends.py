@@ -5,7 +5,15 @@ later outcome first, and that outcome stopped the branch, the replay would miss 
 that had completed.
 
 So `HostEnds` infers the end from the journal: hosted code had ended before the operation that follows it began.
-`Attempt` checks `HostEnds.is_any_late` and `HostEnds.let_catch_up` before it replays each outcome.
+`Attempt` makes two checks before it replays each outcome:
+
+1. `HostEnds.is_any_late`: the journal proves that some hosted code had ended before this outcome. The replay waits for
+   as long as that code can continue.
+2. `HostEnds.let_catch_up`: the journal proves nothing, but some hosted code has received all its outcomes, and so may
+   be about to end. The replay waits for a few iterations of the event loop.
+
+For example, the `ctx.host` at position ``1.1.1`` has events up to number 7, and step ``1.1.2`` has event 9. The hosted
+code had ended by event 9, so the outcome of a sibling branch in event 10 has to wait for that end.
 """
 
 from __future__ import annotations
@@ -38,6 +46,7 @@ class _EventSpan:
     started_at: int
 
     def began_before(self, event: Event) -> bool:
+        """Return whether the operation began before an event, by the order of the journal or by the clock."""
         return self.first < event.number or self.started_at < event.at
 
 
@@ -76,11 +85,13 @@ class HostEnds:
 
     def add(self, hosted: HostedCode, position: str) -> None:
         """Note that hosted code begins in the `ctx.host` at a position."""
-        host_span = self._span_by_operation.get(next(_levels_of(position)))
+        host_operation = next(_levels_of(position))
+        host_span = self._span_by_operation.get(host_operation)
         last_event = 0 if host_span is None else host_span.last
         following = self._span_after(position)
         if following is not None:
             self._bounds_by_host[hosted] = _Bounds(last_event, following)
+        # A `Cleanup` marker shows that a group stopped the code in an earlier pass, so it did not end by itself.
         if not self._cursor.history.markers.has(position, Cleanup()):
             self._last_event_by_unstopped[hosted] = last_event
         self._update_cursor()
@@ -112,11 +123,11 @@ class HostEnds:
         This applies once some code that no group stopped has received all its outcomes. The journal does not always
         show when that code ended. Its end may also depend on another branch, so the wait is bounded.
         """
-        expected = self._cursor.expected
+        expected = self._cursor.expected  # The next record to be replayed.
         if expected is None:
             return False
         if all(last_event >= expected.last.number for last_event in self._last_event_by_unstopped.values()):
-            return False
+            return False  # All such code still has outcomes to receive.
         return any(hosted.catches_up() for hosted in (*self._last_event_by_unstopped, *self._bounds_by_host))
 
     @property
@@ -133,7 +144,10 @@ class HostEnds:
         if self._cursor.next_position == CANCEL:
             return max(last_own, following.first) < self._cursor.history.cancel.event_number
         expected = self._cursor.expected
-        return expected is not None and last_own < expected.last.number and following.began_before(expected.last)
+        if expected is None:
+            return False
+        has_all_outcomes = last_own < expected.last.number
+        return has_all_outcomes and following.began_before(expected.last)
 
 
 def _levels_of(position: str) -> Iterator[_OperationKey]:

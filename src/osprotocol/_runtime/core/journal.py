@@ -5,6 +5,9 @@ The worker loads the stored events into the `History` before the code starts, an
 new one (`Journal.record_outcome`, `Journal.deliver`). New outcomes reach the code in the order of their records,
 because a replay will deliver them in that order.
 
+A record is not durable when it is appended. `write_buffer.py` explains *commit numbers*, *critical* records, and what
+it means that the code has *seen* a record.
+
 This module also stops a run, and asks a person, if its journal is damaged or has grown too long.
 """
 
@@ -50,7 +53,11 @@ class Journal:
 
     last_event: Event | None = None
     unread_events: tuple[Event, ...] = ()
-    has_new_outcome = _has_recorded = _is_limit_noted = False
+    has_new_outcome = False
+    _has_recorded = False
+    """This attempt has appended a record of any kind."""
+    _is_limit_noted = False
+    """This attempt has warned that the journal is nearly full."""
     # The timers already account for this total pause time, and for this last event that skipped retry delays.
     _paused_us = 0
     _delays_skipped: Event | None = None
@@ -92,7 +99,9 @@ class Journal:
         Returns:
             Whether the timers have to be recalculated, because a pause has ended or retry delays were skipped.
         """
-        history, (state, events), self.unread_events = self.history, changes[self.claim.key], ()
+        history = self.history
+        state, events = changes[self.claim.key]
+        self.unread_events = ()
         history.counts.add(events)
         for event in events:
             self.last_event = event
@@ -102,11 +111,12 @@ class Journal:
                 history.note_thread(event)
             elif event.type == STEP_WOKEN and self._on_step_woken is not None:
                 self._on_step_woken(event)
-            elif event.type in ANSWER_EVENTS and (
-                handler := self._scheduler.answer_handlers.get(history.note_answer(event) or "")
-            ):
-                with suppress(Unwind):  # The handler may stop the run.
-                    handler(changes)
+            elif event.type in ANSWER_EVENTS:  # A request has closed, or a child run has ended.
+                position = history.note_answer(event)
+                handler = self._scheduler.answer_handlers.get(position or "")
+                if handler:
+                    with suppress(Unwind):  # The handler may stop the run.
+                        handler(changes)
         if state.paused_us == self._paused_us and history.timer_shifts.skip_event == self._delays_skipped:
             return False
         self._paused_us = state.paused_us
@@ -145,14 +155,13 @@ class Journal:
 
         Pass None for code that runs outside of any branch, such as a task of `ctx.host`.
         """
-        # If the run was idle when it was parked, an earlier pass has already run the code that follows the last
-        # outcome. A replay check never runs anything for the first time.
-        if (
-            not self.cursor.is_over
-            or (self.history.was_idle and not self._has_recorded)
-            or "check" in self._barrier.holds
-        ):
+        if not self.cursor.is_over:
             return False
+        if self.history.was_idle and not self._has_recorded:
+            # The run was idle when it was parked, so an earlier pass has run the code that follows the last outcome.
+            return False
+        if "check" in self._barrier.holds:
+            return False  # A replay check never runs anything for the first time.
         # A branch whose next operation is recorded has run this code before.
         return branch is None or f"{branch.prefix}{branch.count + 1}" not in self.history.recorded
 
@@ -168,7 +177,7 @@ class Journal:
         cursor, scheduler = self.cursor, self._scheduler
         if scheduler.runnable != 1 or scheduler.deliveries or "spreading" in self._barrier.holds:
             return False
-        if cursor.next_position != position or cursor.awaits_hosts:
+        if cursor.next_position != position or cursor.awaits_hosts:  # For the latter, see `host_ends.py`.
             return False
         # The fast path never yields to the event loop, so take the slow path once in each time slice.
         if cursor.delivered:
@@ -208,11 +217,13 @@ class Journal:
         # The branch may continue at once if it is the only one running, no earlier outcome is queued, and no hold
         # objects.
         is_next = scheduler.runnable == 1 and not scheduler.deliveries and (not barrier.holds or barrier.lets_finish)
-        commit_number, self.has_new_outcome = self.record(entry, is_seen=is_next), True
-        if self.history.crashes:
+        commit_number = self.record(entry, is_seen=is_next)
+        self.has_new_outcome = True
+        if self.history.crashes:  # Only the checks for steps that a crash has interrupted need to know.
             self.history.note_outcome(entry.position)
         if not is_next:
-            scheduler.queue(wait := Wait(), None)
+            wait = Wait()
+            scheduler.queue(wait, None)
             assert entry.position is not None
             with branch.undelivered_failure(entry.type == "step.failed"):
                 await scheduler.wait_for_outcome(branch, entry.position, wait)
@@ -244,6 +255,7 @@ class Journal:
         markers = self.history.markers
         if markers.has(position, marker) and markers.value_of(position, marker) == value:
             return
+        # A marker is stored as an event of the same type as a call of `ctx.patched`.
         self.history.note_patch(position, marker.name, value)
         # Workers of releases up to 0.2.0 know no markers.
         self.write_buffer.require_format(STABLE_REPLAY)
@@ -269,17 +281,17 @@ class Journal:
             Unwind: the run was stopped.
         """
         claim, max_events = self.claim, limits.EVENTS_PER_RUN
-        length, advice = claim.state.chapter_length - self.history.counts.exempt_from_limit, "ctx.continue_with(...)"
+        length = claim.state.chapter_length - self.history.counts.exempt_from_limit
         # A cleanup may exceed the limit, because it has a deadline.
         if length >= max_events and claim.state.cancel == "none":
             text = f"The run was stopped because its journal has {length} events, over the limit EVENTS_PER_RUN"
-            advice = f"Cancel the run, and split its work into child runs, or into chapters with {advice}."
+            advice = "Cancel the run, and split its work into child runs, or into chapters with ctx.continue_with(...)."
             self._stop_for_attention(f"{text} = {max_events}. {advice}", {"reason": "limit", "limit": "EVENTS_PER_RUN"})
             raise Unwind
         if length >= max_events * 4 // 5 and not (self._is_limit_noted or self.history.counts[NEAR_LIMIT]):
             self._is_limit_noted = True
             self.write_buffer.send(c.Note(NEAR_LIMIT, encode({"events": length, "limit": max_events})))
-            advice = f"move part of its work to child runs, or call {advice}"
+            advice = "move part of its work to child runs, or call ctx.continue_with(...)"
             claim.log("warning", f"this run has {length} events and stops at EVENTS_PER_RUN = {max_events}; {advice}")
 
     def _stop_for_attention(self, prompt: str, payload: dict[str, Any]) -> None:

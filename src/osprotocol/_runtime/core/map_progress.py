@@ -42,10 +42,10 @@ class MapProgress:
         self._clock = write_buffer.claim.owner.clock
         # The number of running maps, and the totals of all items since the first of these maps began.
         self._running_maps = self._total = self._done = 0
-        self._began_at = 0
+        self._began_at = 0  # When the first of these maps began.
         # The timer for the next report of the maps. It is set only while there are finished items to report.
         self._map_timer: Timer | None = None
-        self._is_reported = False
+        self._has_stored_map_count = False
         self._is_disabled = False
         self._created_at = self._clock.now()
         self._step_report_count = 0
@@ -67,7 +67,8 @@ class MapProgress:
         """Add a map with this many items. The counts start again from zero if no other map is running."""
         if not self._running_maps:
             self._total = self._done = 0
-            self._began_at, self._is_reported = self._clock.now(), False
+            self._began_at = self._clock.now()
+            self._has_stored_map_count = False
             self.flush_step_report()
         self._running_maps += 1
         self._total += items
@@ -82,9 +83,8 @@ class MapProgress:
         self._done += 1
         if self._map_timer is None and not self._is_disabled and self._cursor.is_over:
             now = self._clock.now()
-            self._map_timer = self._clock.call_at(
-                now + max(_MIN_INTERVAL_US, (now - self._began_at) // _INTERVAL_DIVISOR), self.flush
-            )
+            interval_us = max(_MIN_INTERVAL_US, (now - self._began_at) // _INTERVAL_DIVISOR)
+            self._map_timer = self._clock.call_at(now + interval_us, self.flush)
 
     def end_map(self) -> None:
         """Remove a map that has ended. After the last map, store the final count if an earlier count was stored.
@@ -94,8 +94,10 @@ class MapProgress:
         self._running_maps -= 1
         if self._running_maps:
             return
-        state = self._claim.state  # An earlier attempt may have stored a count for the same maps.
-        if self._is_reported or (state.progress_total == self._total and state.progress_current < self._done):
+        # An earlier attempt may have stored a lower count for the same maps.
+        state = self._claim.state
+        has_outdated_count = state.progress_total == self._total and state.progress_current < self._done
+        if self._has_stored_map_count or has_outdated_count:
             self.flush()
         self._cancel_map_timer()
 
@@ -105,6 +107,7 @@ class MapProgress:
             return
         self._pending_step_report = progress
         self._step_report_count += 1
+        # The state lags behind the reports that are not committed yet, so count those too.
         if max(self._claim.state.event, self._step_report_count) < _UNTHROTTLED_EVENTS:
             self.flush_step_report()
         elif self._step_timer is None:
@@ -126,10 +129,10 @@ class MapProgress:
         """Store all pending progress now, of steps and of maps."""
         self.flush_step_report()
         if self._map_timer is None:
-            return
+            return  # No item has finished since the last report.
         self._cancel_map_timer()
         if not self._is_disabled:
-            self._is_reported = True
+            self._has_stored_map_count = True
             self.store(self._done, self._total, None)
 
     def _cancel_map_timer(self) -> None:

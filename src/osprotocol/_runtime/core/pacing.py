@@ -40,13 +40,12 @@ class Pacer:
     def _run_batch(self) -> None:
         """Call the next batch of actions, and schedule the following batch."""
         now_s = loop_s(self._loop)
-        if (
-            self._batch_began_s is not None
-        ):  # The branches of the previous batch have run by now, so their time is included.
-            is_quick = now_s - self._batch_began_s < SLICE_S
-            self._batch_size = (
-                min(_MAX_BATCH_SIZE, self._batch_size * 2) if is_quick else max(MIN_BATCH_SIZE, self._batch_size // 2)
-            )
+        if self._batch_began_s is not None:
+            # The branches of the previous batch have run by now, so their time is included.
+            if now_s - self._batch_began_s < SLICE_S:
+                self._batch_size = min(_MAX_BATCH_SIZE, self._batch_size * 2)
+            else:
+                self._batch_size = max(MIN_BATCH_SIZE, self._batch_size // 2)
         self._batch_began_s = now_s
         try:
             for _ in range(min(self._batch_size, len(self.actions))):
@@ -55,7 +54,7 @@ class Pacer:
         finally:
             if self.actions:
                 self._handle = self._loop.call_soon(self._run_batch)
-            elif not self._handle.cancelled():
+            elif not self._handle.cancelled():  # `close` cancels the handle.
                 self._on_done()
 
     def close(self) -> None:

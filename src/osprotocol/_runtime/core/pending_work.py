@@ -8,7 +8,7 @@ that makes a property true (for `is_idle` and `has_seen_outcomes`, false):
 
                              runnable  busy  foreign  pending  queued   what else
                              code      work  await    lookup   outcome
-    is_code_running          x                                          a spreading cancel
+    is_code_running          x                                          hosted tasks that are settling
     has_work_in_flight                 x     x
     is_active                x         x     x
     is_idle                  x         x                       x        (no outcome counts while the run is paused)
@@ -71,7 +71,8 @@ class PendingWork:
     def is_code_running(self) -> bool:
         """Whether the workflow's code runs or is about to, so that no outcome may be delivered.
 
-        The tasks of a `ctx.host` are not branches. While a cancel spreads among them, they count as running.
+        The tasks of a `ctx.host` are not branches. They count as running while a cancel or an outcome spreads among
+        them; see `StartBarrier.let_hosted_tasks_settle`.
         """
         return bool(self._scheduler.runnable) or "spreading" in self._barrier.holds
 
@@ -127,7 +128,8 @@ class PendingWork:
     def _has_to_end(self) -> bool:
         """Return whether the attempt is halted or out of time, and has no rollback to wait for.
 
-        No timer would wake such a run, so it has to be claimed again in order to end.
+        A *halted* attempt may only run the undos of its sagas. No timer would wake such a run, so it has to be claimed
+        again in order to end.
         """
         if not (self._barrier.is_halted or is_overdue(self._scheduler.claim.state)):
             return False

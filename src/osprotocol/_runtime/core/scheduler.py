@@ -6,6 +6,16 @@ right, suspend a branch only with `wait_on`, and resume it only with `resolve` o
 
 A *foreign await* is workflow code that awaits something other than a context operation, such as a socket or
 `asyncio.sleep`. `driver.py` reports each suspension and each foreign await to the scheduler.
+
+Each branch is in one of four states, and the counts follow it:
+
+    state             counted in                  entered by                   left by
+    runnable          `runnable`                  `add`, or leaving another    entering another, or `remove`
+    on a `Wait`       `busy`, if it asks for it   `wait_on`, and the driver    `resolve` or `throw`
+    in a step         `busy`                      `set_step`                   `set_step` with None
+    foreign await     `foreign`                   `set_awaits_foreign`         `set_awaits_foreign` with False
+
+Booleans are added to the counts as 0 or 1.
 """
 
 from __future__ import annotations
@@ -88,7 +98,9 @@ class Scheduler:
         self.branches.pop(branch.task, None)
         self.suspended_code_by_branch.pop(branch, None)
         if branch is self.root:
-            branch.task, self.pump = None, _ignore  # This also breaks two reference cycles.
+            # This also breaks two reference cycles.
+            branch.task = None
+            self.pump = _ignore
         elif self.runnable == 0:
             self.loop.call_soon(self.pump)
 
@@ -124,7 +136,8 @@ class Scheduler:
 
         Meanwhile the branch counts as `busy` instead of `runnable`, so that other branches can receive their outcomes.
         """
-        branch.step, change = step, -1 if step is None else 1
+        branch.step = step
+        change = -1 if step is None else 1
         self.busy += change
         self.runnable -= change
 
@@ -266,19 +279,22 @@ class Scheduler:
         All of them are cancelled in this one call. If each branch passed the cancel down in its own turn, a commit or
         the end of a step could resume a nested branch first.
         """
-        reason, targets = self.claim.state.cancel_reason or "cancelled", [branch]
+        reason = self.claim.state.cancel_reason or "cancelled"
+        targets = [branch]
         # The list grows during the loop, as each group adds its branches.
         for target in targets:
-            if target.wait is not None and not target.wait.done():
-                targets += target.wait.close_group() if isinstance(target.wait, Join) else ()
-                self.throw(target.wait, asyncio.CancelledError(reason))
+            wait = target.wait
+            if wait is not None and not wait.done():
+                if isinstance(wait, Join):
+                    targets += wait.close_group()
+                self.throw(wait, asyncio.CancelledError(reason))
             elif (target.step is not None or target.is_in_foreign_await) and target.task is not None:
                 target.task.cancel(reason)
-            elif target.task in self.branches and not (
-                target.wait and (target.wait.cancelled() or target.wait.exception())
-            ):
-                # The branch is about to run, and has no error on its way yet. Cancel it where it waits next.
-                self.loop.call_soon(self.cancel_branch, target)
+            elif target.task in self.branches:
+                # The branch is about to run. Unless an error is on its way already, cancel it where it waits next.
+                has_error = wait is not None and (wait.cancelled() or wait.exception())
+                if not has_error:
+                    self.loop.call_soon(self.cancel_branch, target)
 
     def unwind(self) -> None:
         """End every branch: raise `Unwind` where it waits, or cancel its step or foreign await."""

@@ -76,6 +76,7 @@ async def traced_try(
     span = tracer.start(f"step {name}", parent, clock.now(), try_attributes)
     outcome, error_type = "interrupted", None
     try:
+        # `span` is None if the tracer has created none. The step's own spans then go under `parent`.
         result = await execute(partial(tracer.enter, span or parent, attributes))
         outcome = "completed"
         return result

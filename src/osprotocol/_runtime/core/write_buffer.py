@@ -7,6 +7,11 @@ that it may have acted on them.
 To track that, each *critical* write gets the next *commit number*, and an effect may start once `WriteBuffer.durable`
 has reached `WriteBuffer.seen`. A write that is not critical keeps the number of the previous write, so nothing waits
 for it.
+
+For example, two branches record the results of their steps as commits 4 and 5, and only the first has received its
+result. Then `seen` is 4, and that branch's next step starts when commit 4 is durable, without waiting for commit 5.
+
+Consecutive records share one write, the *open write*, until its round is sent or something else is queued behind it.
 """
 
 from __future__ import annotations
@@ -55,6 +60,7 @@ class Write(Operation):
 
     @property
     def sequence(self) -> object:
+        """What the writes that must stay in order have in common. This and the next two override `Operation`."""
         return self.buffer
 
     def run(self, transaction: Transaction) -> Any:
@@ -102,9 +108,9 @@ class WriteBuffer:
         # The newest write, if it has only records, so that more may join it. `_open_write_round` and
         # `_is_open_write_critical` describe it.
         self._open_write: Write | None = None
-        self._format = self.claim.state.format
         self._open_write_round = -1
         self._is_open_write_critical = True
+        self._format = self.claim.state.format  # The highest format that is stored or queued.
         self.is_broken = False
 
     def mark_seen(self, number: int) -> None:
@@ -115,7 +121,8 @@ class WriteBuffer:
         """Return a wait that is resolved once every write that the code has seen so far is durable."""
         if self._waits is None:
             self._waits = deque()
-        self._waits.append((self.seen, wait := Wait()))
+        wait = Wait()
+        self._waits.append((self.seen, wait))
         return wait
 
     def storable(self, data: bytes) -> str:
@@ -156,7 +163,8 @@ class WriteBuffer:
         failures.pop(position, None)
         if failed is not None:
             failures[position] = failed
-        self.retrying = (next(reversed(failures.values())),) if failures else ()
+        newest = next(reversed(failures.values()), None)
+        self.retrying = () if newest is None else (newest,)
 
     def defer(self, key: object, write: Callable[[], None]) -> None:
         """Postpone a write until the replay has caught up. A later write with the same `key` replaces it.
@@ -187,16 +195,19 @@ class WriteBuffer:
         if (
             self._open_write is not None
             and self._open_write_round == self._writer.round
-            and self._is_open_write_critical >= critical
+            and (self._is_open_write_critical or not critical)
         ):
             assert self._open_write.entries is not None
             self._open_write.entries.append(entry)
             self._open_write.retrying = self.retrying
-            self.seen = max(self.seen, self._last_number * is_seen)
+            if is_seen:
+                self.seen = max(self.seen, self._last_number)
             return self._last_number
         write = Write(self, None, entries=[entry], retrying=self.retrying)
         self._put(write, critical=critical, is_seen=is_seen)
-        self._open_write, self._open_write_round, self._is_open_write_critical = write, self._writer.round, critical
+        self._open_write = write
+        self._open_write_round = self._writer.round
+        self._is_open_write_critical = critical
         return self._last_number
 
     def set_starting(self, branch: Branch, started: c.Entry | None) -> None:
@@ -229,18 +240,25 @@ class WriteBuffer:
             result = command.result.data if type(command.result) is LoadedRecord else command.result
             # The parent's worker reads this result, so it has to know the format too.
             if has_metadata(result) and (format := format_of(result)) > FIRST_FORMAT:
-                self.transact(
-                    lambda transaction: (
-                        transaction.state_if_any(parent) and transaction.apply(parent, c.RequireFormat(None, format))
-                    )
-                )
+                self._require_format_of_parent(parent, format)
         last_write, open_write = Write(self, command, done), self._open_write
         if open_write is not None and self._open_write_round == self._writer.round and self._is_open_write_critical:
+            # The command takes over the records, the commit number and the place of the open write.
             last_write.entries, last_write.number = open_write.entries, open_write.number
             self._writer.replace(open_write, last_write)
             self._open_write = None
         else:
             self._put(last_write)
+
+    def _require_format_of_parent(self, parent_key: int, format: int) -> None:
+        """Queue a write that raises the format of the run's parent, unless the parent has been deleted."""
+
+        def require(transaction: Transaction) -> Any:
+            if transaction.state_if_any(parent_key) is None:
+                return None
+            return transaction.apply(parent_key, c.RequireFormat(None, format))  # No claim on the parent is needed.
+
+        self.transact(require)
 
     def transact(self, run: Callable[[Transaction], Any], done: Callable[[Operation], None] | None = None) -> None:
         """Queue a function to be called in a transaction, in order with all other writes.
@@ -264,7 +282,9 @@ class WriteBuffer:
         """Assign a write its commit number, and pass it to the writer after any deferred writes."""
         if self.deferred:
             self.write_deferred()
-        self._last_number = operation.number = self._last_number + critical
+        if critical:
+            self._last_number += 1
+        operation.number = self._last_number
         if is_seen:
             self.seen = self._last_number
         self._open_write = None  # Later records must follow this write, so they cannot join an earlier one.
@@ -297,5 +317,5 @@ class WriteBuffer:
         """
         # This must be a note and not a record: the attempt may still own the run, and a record would become the step's
         # outcome.
-        key, note = self.claim.key, c.Note(LATE_RESULT, late_result_text(entry, self.claim.epoch), None, entry.name)
+        key, note = self.claim.key, c.Note(LATE_RESULT, late_result_text(entry, self.claim.epoch), name=entry.name)
         self._writer.execute_nowait(lambda transaction: transaction.apply(key, note))

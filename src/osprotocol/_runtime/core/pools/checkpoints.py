@@ -92,6 +92,7 @@ class Checkpoints:
         has_survived_crash = journal.claim.state.deaths > 0 and self._has_advanced
         if has_survived_crash or not journal.history.markers.has(WHOLE_RUN, marker):
             with suppress(Unwind):  # the journal is full, and the run has stopped
+                # `mark` skips a marker whose value is unchanged, so the epoch allows one record for each claim.
                 journal.mark(WHOLE_RUN, marker, str(journal.claim.epoch))
 
     def delete(self) -> None:
@@ -110,4 +111,4 @@ def delete_leftovers(journal: Journal) -> None:
     """Delete all checkpoints of a run whose chapter has ended, since none of that chapter's steps executes again."""
     markers = journal.history.markers
     if markers.stored and any(markers.of_class(SavesCheckpoints)):
-        delete_stored(journal, None)
+        delete_stored(journal, step_key=None)

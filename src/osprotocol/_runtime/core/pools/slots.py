@@ -65,13 +65,14 @@ class Slots:
 
         With `is_busy`, the run is not parked during the wait.
         """
-        self._waits_by_scheduler.setdefault(scheduler, deque()).append(wait := Wait())
+        wait = Wait()
+        self._waits_by_scheduler.setdefault(scheduler, deque()).append(wait)
         self.on_wait()
         try:
             await scheduler.wait_on(branch, wait, is_busy=is_busy)
             self._granted.remove(wait)
         finally:
-            wait.cancel()
+            wait.cancel()  # If the wait has not ended, this makes `release` skip it.
             # The step was interrupted after it had been given a slot, so pass that slot on.
             if wait in self._granted:
                 self._granted.remove(wait)
@@ -79,9 +80,11 @@ class Slots:
 
     def resize(self, size: int) -> None:
         """Change the number of slots. If too few are free, taken slots disappear as they are released."""
-        for _ in range(self.size, size):
+        for _added in range(size - self.size):
             self.release()
-        self._surplus += sum(not self.try_acquire() for _ in range(size, self.size))
+        for _removed in range(self.size - size):
+            if not self.try_acquire():
+                self._surplus += 1
         self.size = size
 
     def release(self) -> None:
