@@ -118,7 +118,7 @@ class WorkflowRun:
     @property
     def may_lack_verdicts(self) -> bool:
         """Whether a release up to 0.2.0, which stored no verdicts, may have executed a part of the run."""
-        # Later releases count the random values that they generate, so that count identifies their runs.
+        # Generated values are counted exactly in the runs that no such release has touched, so reuse that test.
         return not counts_generated_values(self._attempt.history, self._attempt.claim.state)
 
     @property

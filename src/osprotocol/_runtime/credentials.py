@@ -72,7 +72,7 @@ def _client_around(changed: Node, may_be_client: Callable[[Any], bool]) -> Node 
     A credential is in an attribute of its client, or in something that the client holds, such as its headers. The
     shared object itself never counts as a client.
     """
-    _root, *below_root = changed.lineage
+    below_root: list[Node] = changed.lineage[1:]  # The lineage leads from the shared object down to the holder.
     for node in reversed(below_root[-2:]):  # the holder, and then its parent
         if may_be_client(node.holder):
             return node

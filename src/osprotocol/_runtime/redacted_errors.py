@@ -4,8 +4,8 @@ Error trackers read an exception's attributes and the variables of its frames, s
 enough. A copy keeps the type, the user's frames and the causes, but has a redacted text and neither attributes nor
 variables. `cause_of` uses such a copy to describe why a run failed.
 
-A workflow never gets the exception that its step raised, but one that is rebuilt from the journal. The cause of that
-error is a `RecordedTraceback`, and `failed_steps` leads from there back to the original.
+The error that a workflow gets for a failed step has a `RecordedTraceback` as its cause. `failed_steps` leads from that
+cause to what the step itself raised.
 """
 
 from __future__ import annotations

@@ -53,7 +53,7 @@ class _Queued(NamedTuple):
     """An entry of the queue: an outcome, or a timer that becomes an outcome when it ends.
 
     Attributes:
-        number: the order in which the outcomes were added. It is unique, so a comparison never reaches the later fields.
+        number: the order in which outcomes were added. It is unique, so a comparison never reaches the later fields.
         entry: the journal record to append when the outcome is delivered; None if it needs none.
         value: the value with which the `wait` is resolved.
         until: for a timer, when it would end if the run were not paused later.
