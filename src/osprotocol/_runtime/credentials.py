@@ -72,8 +72,9 @@ def _client_around(changed: Node, may_be_client: Callable[[Any], bool]) -> Node 
     A credential is in an attribute of its client, or in something that the client holds, such as its headers. The
     shared object itself never counts as a client.
     """
-    below_root: list[Node] = changed.lineage[1:]  # The lineage leads from the shared object down to the holder.
-    for node in reversed(below_root[-2:]):  # the holder, and then its parent
+    below_root = changed.lineage[1:]  # The lineage leads from the shared object down to the holder.
+    innermost_first: list[Node] = below_root[::-1]
+    for node in innermost_first[:2]:  # the holder, and then its parent
         if may_be_client(node.holder):
             return node
     return None
