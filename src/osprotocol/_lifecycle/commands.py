@@ -167,7 +167,7 @@ class RequireFormat(NamedTuple):
     format: int
 
 
-class AwaitStopped(NamedTuple):
+class RestartCleanupDeadline(NamedTuple):
     """Restart the deadline of a cancelled run's cleanup, because the attempt begins or ends a wait that must not count.
 
     `CleanupClock` (`_runtime/core/cleanup_clock.py`) sends this around waits for stopped work that is still executing,
@@ -646,7 +646,7 @@ class ForgetSuccessor(NamedTuple):
 AttemptCommand = (
     Record
     | RequireFormat
-    | AwaitStopped
+    | RestartCleanupDeadline
     | ExtendCleanup
     | SetSaga
     | SetProgress

@@ -15,7 +15,6 @@ import re
 
 from osprotocol._foundation.clock import US_PER_MS, to_iso
 from osprotocol._lifecycle.commands import (
-    AwaitStopped,
     Cancel,
     Complete,
     ExtendCleanup,
@@ -24,6 +23,7 @@ from osprotocol._lifecycle.commands import (
     PlanAgain,
     RecordSuccessor,
     ResolveCancel,
+    RestartCleanupDeadline,
     SetSaga,
     UnfinishedCleanup,
 )
@@ -169,7 +169,7 @@ def cleanup_deadline(transition: Transition, wait_us: int = 0) -> int | None:
     return transition.now + wait_us + transition.policy.graceful_timeout_ms * US_PER_MS
 
 
-def await_stopped(transition: Transition, command: AwaitStopped) -> None:
+def restart_cleanup_deadline(transition: Transition, command: RestartCleanupDeadline) -> None:
     """Replace the cleanup's deadline by a full period after `command.until`, and store the abandoned step, if any."""
     transition.fence(command.epoch)
     transition.set(abandoned_step=command.step)

@@ -7,7 +7,7 @@ The clock ends nothing itself. It moves three deadlines, on which others act:
 
 1. The *stored deadline*, `RunState.cancel_deadline`, at which the run is cut off. `cleanup_deadline` in
    `_lifecycle/completion.py` computes it, and lists when there is none. The clock moves it with two commands:
-   `AwaitStopped` replaces it with ``max(until, now) + period``, and `ExtendCleanup` adds to it.
+   `RestartCleanupDeadline` replaces it with ``max(until, now) + period``, and `ExtendCleanup` adds to it.
 2. The *end of the shield*, `shield_ends_at`. If the cancel finds the code already in a cleanup, such as a `finally`
    block, that code is *shielded* (see `shield.py`): it gets a period of its own, and only then receives the cancel.
 3. The *saga's deadline*, `deadline_after`. While a `ctx.saga` is open, the run has no stored deadline, because no timer
@@ -33,7 +33,8 @@ from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 
 NEVER_US = 365 * 86_400 * US_PER_S
-"""One year, which stands for a wait without a known end. It is a number because `AwaitStopped` needs an instant."""
+"""One year, which stands for a wait without a known end. It is a number because `RestartCleanupDeadline` needs an
+instant."""
 NOW = 0
 """An instant in the past. As the end of a wait, it means that the wait is over."""
 _MAX_RETRY_DELAYS_US = 3_600 * US_PER_S
@@ -141,7 +142,9 @@ class CleanupClock:
         if waits_for_thread:
             # Stop the clock in memory too. With a shield this is a second year, which means the same as one.
             self._period_begins_at += NEVER_US
-        self._write_buffer.send(c.AwaitStopped(self._claim.epoch, step=abandoned_step, until=handlers_begin_at))
+        self._write_buffer.send(
+            c.RestartCleanupDeadline(self._claim.epoch, step=abandoned_step, until=handlers_begin_at)
+        )
 
     def exclude_retry_delay(self, until: int) -> None:
         """Postpone the stored deadline and the end of the shield by a step's retry delay that ends at `until`."""
