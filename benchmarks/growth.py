@@ -22,7 +22,8 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 import psycopg
 
 from osprotocol import Client, Context, connect, workflow
-from osprotocol._engine.views.lists import RequestPage, RunPage
+from osprotocol._engine.views.lists import RunPage
+from osprotocol._engine.views.request_lists import RequestPage
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS
 from osprotocol._postgres.connections.address import parse_address
 from osprotocol._postgres.connections.connection import Connection

@@ -16,7 +16,8 @@ from osprotocol import Client, Limit, connect
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.runs import admission, schedules
 from osprotocol._engine.views import snapshots
-from osprotocol._engine.views.lists import RequestPage, last_prunable_key, prunable_keys
+from osprotocol._engine.views.prunable_runs import last_prunable_key, prunable_keys
+from osprotocol._engine.views.request_lists import RequestPage
 from osprotocol._sqlite import space
 from osprotocol._sqlite.database import open_connection
 from osprotocol.engine import Filter, RequestFilter

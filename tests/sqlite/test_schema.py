@@ -14,7 +14,8 @@ from typing import Any
 import apsw
 import pytest
 
-from osprotocol._engine.views.lists import RequestPage, RunPage
+from osprotocol._engine.views.lists import RunPage
+from osprotocol._engine.views.request_lists import RequestPage
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.decide import decide
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS, row_of

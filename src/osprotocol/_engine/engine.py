@@ -33,10 +33,11 @@ from osprotocol._engine.views.event_stream import follow_events
 from osprotocol._engine.views.events import event_heads, events_after, log_lines, newest_events
 from osprotocol._engine.views.failures import read_failures, read_histogram
 from osprotocol._engine.views.large_values import read_chunks
-from osprotocol._engine.views.lists import RequestPage, RunPage
+from osprotocol._engine.views.lists import RunPage
 from osprotocol._engine.views.lookup import RunFinder, find_key, find_request, find_run
 from osprotocol._engine.views.parts import PartsReader, RunFollower
 from osprotocol._engine.views.queues import read_queues
+from osprotocol._engine.views.request_lists import RequestPage
 from osprotocol._engine.views.schedules import all_schedules
 from osprotocol._engine.views.snapshots import StoredUpdate, read_update, wire_request, with_whole_value
 from osprotocol._engine.views.statistics import read_statistics

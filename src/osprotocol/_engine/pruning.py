@@ -16,7 +16,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from osprotocol._engine.runs import retention
-from osprotocol._engine.views.lists import count_and_ids, last_prunable_key, prunable_keys
+from osprotocol._engine.views.prunable_runs import count_and_ids, last_prunable_key, prunable_keys
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation.clock import from_datetime
 from osprotocol._store import message_scope

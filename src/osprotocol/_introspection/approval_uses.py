@@ -4,6 +4,8 @@ An `Approval` is always true, so code must read its *verdict*: ``.approved``, ``
 
 A dropped result that is missed stops nothing, and a verdict that is wrongly thought to be read later
 causes a warning instead of a question.
+
+README.md in this folder has a row for each guess, with its safe default and what happens if it is wrong.
 """
 
 from __future__ import annotations

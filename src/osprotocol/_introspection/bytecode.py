@@ -1,6 +1,8 @@
 """Reads the instructions, names and constants of compiled code, in the same way on every supported Python.
 
 An *offset* is the position of an instruction in the bytecode, as in a frame's ``f_lasti``.
+
+README.md in this folder has a row for each guess, with its safe default and what happens if it is wrong.
 """
 
 from __future__ import annotations

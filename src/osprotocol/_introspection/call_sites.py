@@ -1,4 +1,7 @@
-"""Notes where the user's code has called a context operation, cheaply enough to do that for every call."""
+"""Notes where the user's code has called a context operation, cheaply enough to do that for every call.
+
+README.md in this folder has a row for each guess, with its safe default and what happens if it is wrong.
+"""
 
 from __future__ import annotations
 

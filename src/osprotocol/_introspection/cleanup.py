@@ -1,7 +1,13 @@
 """Guesses what code would do if it were unwound, and whether it is cleaning up already.
 
 *Cleanup* is what runs while an exception leaves a function: `finally` blocks, `except` clauses and the exits of context
-managers. Until that has run, suspended code may hold a lock, a connection or a file.
+managers. Until that has run, suspended code may hold a lock, a connection or a file. An *operation* is a call of
+`ctx`. A *`finally` block* here is any handler that may run after every exception, so a bare `except` is one too; see
+`Handler.is_finally` in `handlers.py`.
+
+The runtime asks these questions when it parks a run, stops a branch or delivers a cancel. README.md in this folder has
+a row for each, with its safe default and what happens if it is wrong. An answer that decides which operations run must
+be the same in a replay. To change one, keep the old answer for old journals, as the option `by_spelling` does.
 
 Most questions compare lines, not offsets. The compiler copies a `finally` block for each way out of its `try`
 statement, and only the copy for exceptions is in the exception table. All copies have the same lines.
@@ -36,16 +42,18 @@ _AWAITS_AEXIT = 2
 
 
 def has_cleanup(awaitable: Any, context_class: type) -> bool:
-    """Return whether unwinding an awaitable would execute more than context operations, which fail then anyway.
+    """Return whether unwinding an awaitable would execute any cleanup. If so, its parked run must not stay warm.
 
-    Code in `ctx.host` always counts, because its tasks may hold anything. So does a partly consumed generator that has
-    cleanup to do.
+    A handler that begins with an operation does not count, because operations fail at once during unwinding. Code in
+    `ctx.host` always counts, because its tasks may hold anything. So does a partly consumed generator that has cleanup
+    to do. In doubt the answer is True, which only costs a replay.
 
     Args:
         awaitable: the suspended code.
         context_class: `Context`, which is in a layer above this package.
     """
-    pending, seen = [awaitable], set[FrameType]()
+    pending = [awaitable]
+    seen: set[FrameType] = set()
     while pending:
         for suspended in await_chain(pending.pop()):
             if is_hosting_frame(suspended.frame):
@@ -60,38 +68,46 @@ def has_cleanup(awaitable: Any, context_class: type) -> bool:
 
 
 def _runs_code_when_unwound(suspended: Suspended, context_class: type) -> bool:
+    """Return whether a `BaseException` would run any cleanup on its way out of one frame."""
     frame = suspended.frame
     unwinding = unwinding_at(frame.f_code, frame.f_lasti)
-    if any(clauses.catch(BaseException, frame) for clauses in unwinding.others):
+    if any(clauses.catch(BaseException, frame) for clauses in unwinding.without_operation):
         return True
     if unwinding.managers and unwinding.managers > _count_managers(suspended, _IDLE_EXITS):
         return True
-    # A handler that begins with `variable.step` is harmless only if that variable is the context.
-    return not all(isinstance(frame.f_locals.get(name), context_class) for name in unwinding.contexts)
+    # The bytecode of `await ctx.step(...)` looks like that of `await robot.step(...)`, so check what the variable is.
+    return not all(isinstance(frame.f_locals.get(name), context_class) for name in unwinding.ctx_variables)
 
 
 def handles_cancel(coroutine: Any, *, by_spelling: bool) -> bool:
     """Return whether suspended code would catch a cancel, or could call an operation on its way out.
 
+    A group asks this when it stops a branch. With a wrong False, the branch's handler does not get the cancel.
+
     Args:
         coroutine: the suspended code.
-        by_spelling: do not resolve the names in `except` clauses, like the releases up to 0.5.0.
+        by_spelling: do not resolve the names in `except` clauses. Pass True to replay a stop that a release up to 0.5.0
+            has recorded.
     """
     for suspended in await_chain(coroutine):
         frame = suspended.frame
         if is_runtime_frame(frame):
             break  # what follows is the operation, and the function of its step
         unwinding = unwinding_at(frame.f_code, frame.f_lasti)
-        handlers = (*unwinding.with_operation, *unwinding.others)
+        handlers = (*unwinding.with_operation, *unwinding.without_operation)
         if any(clauses.catch(asyncio.CancelledError, None if by_spelling else frame) for clauses in handlers):
             return True
+        # Any `async with` block that is not known to be harmless may call an operation when it exits.
         if unwinding.async_managers > _count_managers(suspended, _ASYNCIO_EXITS):
             return True
     return False
 
 
 def waits_with_timer(coroutine: Any) -> bool:
-    """Return whether suspended code waits inside `asyncio.timeout` or `asyncio.wait_for`, with a deadline."""
+    """Return whether suspended code waits inside `asyncio.timeout` or `asyncio.wait_for`, with a deadline.
+
+    The answer only causes a warning at parking, and paces the virtual time of tests.
+    """
     return any(map(_has_timer, await_chain(coroutine)))
 
 
@@ -133,10 +149,15 @@ def _may_wrap_generator(value: Any) -> bool:
 
 
 # ------------------------------------------------------------ where code awaits
+# `Handler.awaits` are the lines in a handler that await, and `Handler.guarded` the lines from which an exception leads
+# to the handler. So code is *in* a handler on the former, and *before* it on the latter.
 
 
 def is_in_cleanup(frames: Iterable[FrameType]) -> bool:
-    """Return whether any of the frames awaits in a `finally` block, or in the exit of a context manager."""
+    """Return whether any of the frames awaits in a `finally` block, or in the exit of a context manager.
+
+    A stop or cancel lets such code finish. With a wrong False, it interrupts the cleanup.
+    """
     return any(
         _is_async_exit(frame) or any(frame.f_lineno in block.awaits for block in finally_blocks(frame.f_code))
         for frame in frames
@@ -146,10 +167,15 @@ def is_in_cleanup(frames: Iterable[FrameType]) -> bool:
 def is_before_finally(frames: Iterable[FrameType], *, by_spelling: bool) -> bool:
     """Return whether any of the frames awaits in a `try` statement whose `finally` block is still to come.
 
+    A group asks this when it stops a branch, to decide whether the branch is shielded from the cancel.
+
     Args:
-        frames: of the code.
-        by_spelling: do not resolve the names in `except` clauses, like the releases up to 0.5.0.
+        frames: the frames of the suspended code.
+        by_spelling: do not resolve the names in `except` clauses. Pass True to replay a stop that a release up to 0.5.0
+            has recorded.
     """
+    # `finally_blocks` goes by spelling, and includes `except (*ERRORS, OSError)`. With the frame, such a clause may
+    # turn out to name ordinary classes.
     return any(
         frame.f_lineno in block.guarded and block.clauses.count_as_finally(None if by_spelling else frame)
         for frame in frames
@@ -158,19 +184,29 @@ def is_before_finally(frames: Iterable[FrameType], *, by_spelling: bool) -> bool
 
 
 def is_before_handler(frames: Iterable[FrameType]) -> bool:
-    """Return whether any of the frames awaits in a `try` statement that has a handler with an await."""
+    """Return whether any of the frames awaits in a `try` statement that has a handler with an await.
+
+    The answer only decides a warning, that the handler of a failed hosted step may have run.
+    """
     return any(
         frame.f_lineno in handler.guarded for frame in frames for handler in handlers_in(frame.f_code) if handler.awaits
     )
 
 
 def is_in_handler(frames: Iterable[FrameType]) -> bool:
-    """Return whether any of the frames awaits in an `except` or `finally` block."""
+    """Return whether any of the frames awaits in an `except` or `finally` block.
+
+    Such code may be compensating for a failure. With a wrong False, the compensating step is stopped.
+    """
     return any(frame.f_lineno in handler.awaits for frame in frames for handler in handlers_in(frame.f_code))
 
 
 def is_in_cancel_handler(frames: Iterable[FrameType]) -> bool:
-    """Return whether any of the frames awaits in a handler of a `try` statement that would also catch a cancel."""
+    """Return whether any of the frames awaits in a handler of a `try` statement that has a clause for a cancel.
+
+    This narrows `is_in_handler`. Another exception may have entered the handler, but a cancel would have been caught
+    by the same statement.
+    """
     return any(
         frame.f_lineno in handler.awaits and handler.clauses.catch(asyncio.CancelledError, frame)
         for frame in frames
@@ -181,7 +217,8 @@ def is_in_cancel_handler(frames: Iterable[FrameType]) -> bool:
 def has_more_to_handle(frame: FrameType, called: Sequence[FrameType]) -> bool:
     """Return whether a frame awaits in an `except` block that has another await to come.
 
-    A block that only sleeps before the next round of a loop has none.
+    If so, a cancel cuts the block short, which is reported as unfinished cleanup. A block that only sleeps before the
+    next round of a loop has no such await.
 
     Args:
         frame: a suspended frame.
@@ -209,7 +246,10 @@ def _awaits_again(frame: FrameType, within: Container[int]) -> bool:
 
 
 def was_raised_in_cleanup(error: BaseException) -> bool:
-    """Return whether an error comes from a `finally` block, an `__aexit__`, or an await in an `except` block."""
+    """Return whether an error comes from a `finally` block, an `__aexit__`, or an await in an `except` block.
+
+    If so, an error of a cancelling run is reported as unfinished cleanup.
+    """
     for frame, line in traceback.walk_tb(error.__traceback__):
         if is_runtime_frame(frame):
             continue

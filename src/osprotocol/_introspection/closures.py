@@ -1,4 +1,7 @@
-"""Reads the variables that a function closes over, and those of a coroutine."""
+"""Reads the variables that a function closes over, and those of a coroutine.
+
+README.md in this folder has a row for each guess, with its safe default and what happens if it is wrong.
+"""
 
 from __future__ import annotations
 

@@ -4,6 +4,8 @@ Python evaluates a clause only when an exception arrives, and we have to know ea
 are looked up in the suspended frame: ``except ABORTED:`` catches whatever that tuple holds. A clause that needs more,
 such as a property, is judged by its spelling. If that is wrong, a stopped branch gets its step's result before its
 cancel, or the other way around.
+
+README.md in this folder has a row for each guess, with its safe default and what happens if it is wrong.
 """
 
 from __future__ import annotations

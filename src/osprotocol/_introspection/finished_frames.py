@@ -1,4 +1,7 @@
-"""Releases the local variables that an exception keeps alive through its traceback, such as buffers and locks."""
+"""Releases the local variables that an exception keeps alive through its traceback, such as buffers and locks.
+
+README.md in this folder has a row for each guess, with its safe default and what happens if it is wrong.
+"""
 
 from __future__ import annotations
 

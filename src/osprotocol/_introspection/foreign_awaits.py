@@ -1,4 +1,7 @@
-"""Describes *foreign awaits*, those of anything but a context operation: what code waits for, and at which line."""
+"""Describes *foreign awaits*, those of anything but a context operation: what code waits for, and at which line.
+
+README.md in this folder has a row for each guess, with its safe default and what happens if it is wrong.
+"""
 
 from __future__ import annotations
 

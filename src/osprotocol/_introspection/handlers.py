@@ -3,6 +3,8 @@
 The *exception table* of a function maps ranges of offsets to the handlers that an exception jumps to. A handler in the
 source begins with ``PUSH_EXC_INFO``. The compiler protects its body with a second handler, which only restores the
 previous exception and raises again. So an instruction is inside a handler if its exceptions pass that *protector*.
+
+README.md in this folder lists the guesses that rely on these handlers, and what happens if they are wrong.
 """
 
 from __future__ import annotations
@@ -26,16 +28,16 @@ class Unwinding(NamedTuple):
     Attributes:
         managers: how many context managers are exited.
         async_managers: how many of them are exited with an await.
-        contexts: the names of the variables whose operation begins a handler: ``ctx`` in ``await ctx.step(...)``.
+        ctx_variables: the names of the variables whose operation begins a handler: ``ctx`` in ``await ctx.step(...)``.
         with_operation: the handlers that begin with such an operation.
-        others: the other handlers.
+        without_operation: the other handlers.
     """
 
     managers: int
     async_managers: int
-    contexts: tuple[str, ...]
+    ctx_variables: tuple[str, ...]
     with_operation: tuple[Clauses, ...]
-    others: tuple[Clauses, ...]
+    without_operation: tuple[Clauses, ...]
 
 
 class Handler(NamedTuple):
@@ -72,29 +74,33 @@ def unwinding_at(code: CodeType, offset: int) -> Unwinding:
     """Return the handlers that an exception passes if the instruction at an offset raises it."""
     table = _exception_table(code)
     managers = async_managers = 0
-    contexts: list[str] = []
+    ctx_variables: list[str] = []
     with_operation: list[Clauses] = []
-    others: list[Clauses] = []
+    without_operation: list[Clauses] = []
     visited = set[int]()
-    while offset not in visited and (entry := next((row for row in table if row.start <= offset < row.end), None)):
+    while offset not in visited:
+        entry = next((row for row in table if row.start <= offset < row.end), None)
+        if entry is None:  # the exception leaves the frame
+            break
         visited.add(offset)
         first, *handler = instructions_from(code, entry.target)
         if first.opname != "PUSH_EXC_INFO":  # a handler that the compiler added, which re-raises
             offset = first.offset
             continue
-        offset = handler[0].offset
+        offset = handler[0].offset  # continue as if the handler raised in turn
         if handler[0].opname == "WITH_EXCEPT_START":
             managers += 1
             async_managers += handler[1].opname == "GET_AWAITABLE"
         elif _begins_with_operation(handler):
-            contexts.append(handler[0].argval)
+            ctx_variables.append(handler[0].argval)
             with_operation.append(clauses_in(handler))
         else:
-            others.append(clauses_in(handler))
-    return Unwinding(managers, async_managers, tuple(contexts), tuple(with_operation), tuple(others))
+            without_operation.append(clauses_in(handler))
+    return Unwinding(managers, async_managers, tuple(ctx_variables), tuple(with_operation), tuple(without_operation))
 
 
 def _begins_with_operation(handler: Sequence[dis.Instruction]) -> bool:
+    """Return whether a handler first loads a variable, and then an attribute that has the name of an operation."""
     loads_variable = handler[0].opname.startswith(("LOAD_FAST", "LOAD_DEREF"))
     return loads_variable and handler[1].argval in _OPERATIONS
 
@@ -110,6 +116,8 @@ def handlers_in(code: CodeType) -> list[Handler]:
     instructions = instructions_of(code)
     target_by_offset = {offset: row.target for row in _exception_table(code) for offset in range(row.start, row.end)}
     handler_by_protector = {target_by_offset[handler.offset]: handler for handler in _empty_handlers(instructions)}
+    # An exception from the `try` block jumps to the handler's first instruction, and from there to the protector. An
+    # exception from the handler's body reaches the protector from elsewhere.
     for instruction in instructions:
         line = line_of(instruction)
         for jump in _jumps_of_exception(instruction.offset, target_by_offset):
@@ -143,8 +151,8 @@ def _jumps_of_exception(offset: int, target_by_offset: dict[int, int]) -> Iterat
 
 def _empty_handlers(instructions: Sequence[dis.Instruction]) -> Iterator[Handler]:
     """Yield the handlers that are not the exits of `with` blocks, with empty sets for `handlers_in` to fill."""
-    for body, first in enumerate(instructions, 1):
-        if first.opname == "PUSH_EXC_INFO" and instructions[body].opname != "WITH_EXCEPT_START":
-            clauses = clauses_in(instructions[body:])
+    for body_index, first in enumerate(instructions, 1):
+        if first.opname == "PUSH_EXC_INFO" and instructions[body_index].opname != "WITH_EXCEPT_START":
+            clauses = clauses_in(instructions[body_index:])
             is_finally = clauses.count_as_finally(None)
             yield Handler(first.offset, clauses, is_finally, offsets=set(), lines=set(), awaits=set(), guarded=set())

@@ -2,6 +2,8 @@
 
 The description comes from the source, which is the same on every Python, unlike the bytecode. Its digests are stored,
 so it must not change.
+
+README.md in this folder has a row for each guess, with its safe default and what happens if it is wrong.
 """
 
 from __future__ import annotations

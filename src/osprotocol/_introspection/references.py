@@ -24,6 +24,8 @@ notices, and a person decides. A call that would have displaced an interrupted s
 The search misses a step behind a computed name (``getattr(shop, f"charge_{kind}")``), a property, a keyword-only
 default, a keyword of a `partial`, a large container, or the global variables of a library's function.
 `tests/introspection/test_references.py` has a row for each rule and each known error.
+
+README.md in this folder has a row for each guess, with its safe default and what happens if it is wrong.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Lists the frames of running code, by walking up its stack, and of suspended code, by following what it awaits."""
+"""Lists the frames of running code, by walking up its stack, and of suspended code, by following what it awaits.
+
+README.md in this folder has a row for each guess, with its safe default and what happens if it is wrong.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Reads the user's frames from a traceback, and builds a traceback that shows them without their variables."""
+"""Reads the user's frames from a traceback, and builds a traceback that shows them without their variables.
+
+Only `is_user_frame` is a guess here; README.md in this folder says what happens if it is wrong.
+"""
 
 from __future__ import annotations
 

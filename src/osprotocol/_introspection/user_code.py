@@ -1,6 +1,8 @@
 """Tells the user's code from the code that runs it: osprotocol, `asyncio` and `concurrent.futures`.
 
 The libraries that the user calls count as the user's code here. `_foundation/packages.py` tells those apart.
+
+README.md in this folder has a row for each guess, with its safe default and what happens if it is wrong.
 """
 
 from __future__ import annotations

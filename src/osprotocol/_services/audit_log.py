@@ -8,7 +8,7 @@ from contextlib import suppress
 from datetime import datetime
 from typing import Any
 
-from osprotocol._engine.views.lists import one_of
+from osprotocol._engine.views.filters import one_of
 from osprotocol._engine.views.lookup import find_run
 from osprotocol._foundation import limits
 from osprotocol._services.accounts.users import Users

@@ -171,7 +171,7 @@ BUGS = (
     Bug(
         "a name is put into SQL",
         "whoever may search runs can read every table",
-        "_engine/views/lists.py",
+        "_engine/views/filters.py",
         "        where.append(_OF_WORKFLOW)\n        values.append(filter.workflow)\n",
         "        where.append(f\"r.workflow = '{filter.workflow}'\")\n",
         Node("tests/server/security/test_attacks.py::test_published_payloads_reach_no_statement"),
@@ -180,7 +180,7 @@ BUGS = (
     Bug(
         "a cursor is one too far",
         "the last run of each page is on no page",
-        "_engine/views/lists.py",
+        "_engine/views/paging.py",
         "next_cursor = str(listed[limit - 1].key) if len(listed) > limit else None",
         "next_cursor = str(listed[limit].key) if len(listed) > limit else None",
         Node(

@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any, NamedTuple
 
-from osprotocol._engine.views.lists import conditions, ended_bounds, one_of
+from osprotocol._engine.views.filters import conditions, ended_bounds, one_of
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_MS, to_datetime
 from osprotocol._lifecycle.snapshot import failure_reason_of

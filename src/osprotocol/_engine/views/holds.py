@@ -3,6 +3,9 @@
 Two causes are covered. The run's queue or workflow may be paused. Or the run is queued under a concurrency limit, and
 every slot belongs to a *held* run: one that is paused or needs an answer, or that only waits for such children. The
 stored name of a limit's queue is `line`, and the query ``places`` returns the runs that have its slots.
+
+A text that names a run must end with ``'osp show ID'``. `runs_named_in` finds the run by that hint, so that the server
+can hide it from viewers who may not see it.
 """
 
 from __future__ import annotations
@@ -18,13 +21,16 @@ from osprotocol._store.queries import ALL_ROWS
 from osprotocol._text.status import describe_pause
 
 _NAMED_RUN = re.compile(r"'osp show (\S+)'\Z")
-"""Finds the run id in the hint with which the texts of this module end. Keep the texts and this pattern in step."""
+"""Finds the run id in the hint with which the texts of `describe_queue_pause` and `_why_held` end."""
 ANONYMOUS_TEXT = "it waits for a run of another workflow, which is paused or needs an answer"
 """The text that replaces one which names a run, for a viewer who may not see that run."""
 
 
 def describe_queue_pause(reader: Reader, state: RunState) -> str | None:
-    """Describe the paused queue or workflow that holds a run or an ancestor; None if there is no such pause."""
+    """Describe the paused queue or workflow that holds a run or an ancestor; None if there is no such pause.
+
+    `runs_named_in` parses the hint at the end of the text.
+    """
     if (paused := find_paused_run(reader, state)) is None:
         return None
     text = describe_pause(paused.pause.kind, paused.pause.name)
@@ -37,11 +43,18 @@ def describe_held_slots(reader: Reader, state: RunState) -> str | None:
     # A run in a side queue uses the slot of an ancestor, and waits only for the rate limit.
     if slot_count is None or str(state.line).endswith(admission.SIDE_QUEUE_SUFFIX):
         return None
-    if _why_all_held(reader, [key for key, _ in reader.rows_for_display("places", (state.line, 1))]) is None:
+    if _why_all_held(reader, _holder_keys(reader, state, limit=1)) is None:
         return None  # usually the first holder is not held, so the others need not be read
-    holder_keys = [key for key, _ in reader.rows_for_display("places", (state.line, ALL_ROWS))]
-    reason = _why_all_held(reader, holder_keys) if len(holder_keys) >= slot_count else None
-    return reason and f"no slot of its limit comes free, because {reason}"
+    holder_keys = _holder_keys(reader, state, limit=ALL_ROWS)
+    if len(holder_keys) < slot_count:
+        return None
+    reason = _why_all_held(reader, holder_keys)
+    return None if reason is None else f"no slot of its limit comes free, because {reason}"
+
+
+def _holder_keys(reader: Reader, queued: RunState, limit: int) -> list[int]:
+    """Return the keys of the runs that have the slots for which a run is queued."""
+    return [key for key, _run_id in reader.rows_for_display("places", (queued.line, limit))]
 
 
 def _why_all_held(reader: Reader, keys: list[int]) -> str | None:
@@ -55,7 +68,10 @@ def _why_all_held(reader: Reader, keys: list[int]) -> str | None:
 
 
 def _why_held(reader: Reader, run: RunState) -> str | None:
-    """Explain why a run cannot end until a person acts on it or on its descendants; None if it may end by itself."""
+    """Explain why a run cannot end until a person acts on it or on its descendants; None if it may end by itself.
+
+    `runs_named_in` parses the hint at the end of each text.
+    """
     if hold_reason_of(run) == "pause":
         return f"run {run.id} is paused; see 'osp show {run.id}'"
     needs_attention = any(request.kind == "attention" for request in run.requests)
@@ -64,8 +80,10 @@ def _why_held(reader: Reader, run: RunState) -> str | None:
         return f"run {run.id} {verb_phrase} {'attention' if needs_attention else 'an answer'}; see 'osp show {run.id}'"
     if (paused := find_paused_run(reader, run)) is not None:
         return f"{describe_pause(paused.pause.kind, paused.pause.name)}, or see 'osp show {paused.run.id}'"
-    # A run with no event to process, no sleep and no cancel only waits for its children. It is held if they all are.
-    if (run.children_moving or run.children_waiting) and not (run.wake or run.wake_at or run.cancel != "none"):
+    has_children = run.children_moving or run.children_waiting
+    has_own_work = run.wake or run.wake_at or run.cancel != "none"  # an event to process, a sleep, or a cancel
+    if has_children and not has_own_work:
+        # The run only waits for its children, so it is held if they all are.
         return _why_all_held(reader, [key for (key,) in reader.rows_for_display("awaited_children", (run.key,))])
     return None
 
@@ -73,7 +91,9 @@ def _why_held(reader: Reader, run: RunState) -> str | None:
 def runs_named_in(stuck: str) -> tuple[list[str], str]:
     """Return the ids of the runs that a `stuck` text names, and a replacement text that names no run.
 
-    The server shows the replacement to a viewer who may not see one of those runs.
+    `server/auth/scope.py` shows the replacement to a viewer who may not see one of those runs. The ids are parsed from
+    the texts of `describe_queue_pause`, `_why_held` and `deadlocks.describe_cycle`. A run that any other text names is
+    not found, and so not hidden.
     """
     if run_ids := _NAMED_RUN.findall(stuck):
         return run_ids, ANONYMOUS_TEXT

@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection
 from typing import Any, NamedTuple
 
 from osprotocol._engine.views.durations import median_ms
-from osprotocol._engine.views.lists import one_of
+from osprotocol._engine.views.filters import one_of
 from osprotocol._foundation.clock import from_datetime
 from osprotocol._store.interface import Reader
 from osprotocol.protocol.failures import Histogram

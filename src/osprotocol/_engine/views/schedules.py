@@ -62,7 +62,8 @@ def _info(schedule: Schedule, now: int, served_workflows: Collection[str], is_bl
         served_workflows: the workflows that live workers have selected. It is needed only if the schedule is overdue.
         is_blocked: whether the run for which it has repeatedly skipped ticks is still unfinished.
     """
-    ticks, error = list[int](), schedule.error
+    ticks: list[int] = []
+    error = schedule.error
     overdue_at = _overdue_at(schedule, now)
     if schedule.next_at is not None:
         try:
@@ -94,7 +95,10 @@ def _info(schedule: Schedule, now: int, served_workflows: Collection[str], is_bl
 
 
 def split_schedule_problem(problem: str) -> tuple[str, str]:
-    """Split the `problem` of a schedule into its state, such as ``is overdue``, and its cause."""
+    """Split the `problem` of a schedule into its state, such as ``is overdue``, and its cause.
+
+    This parses the texts of `_problem`, for `_services/incidents/rules.py`, which has only the wire form.
+    """
     state, _, cause = problem.partition(": ")
     return state, cause
 
@@ -137,9 +141,11 @@ def _first_skipped_tick(reader: Reader, schedule: Schedule) -> int | None:
     """
     if not schedule.skipped_in_a_row or schedule.paused_at is not None or schedule.error is not None:
         return None
+    # Either id may be missing, and either run may have been deleted.
     run = reader.find(schedule.run or "") or reader.find(schedule.skipped_for or "")
     after = schedule.since if run is None else max(schedule.since, run.created_at)
     try:
+        # `settled_at` is the instant up to which ticks have been handled, so no skipped tick is later.
         return min(next(iter(schedule.timing.ticks_after(after))), schedule.settled_at)
     except Exception:  # noqa: BLE001 - a rule that cannot be computed here is reported as the schedule's problem
         return None

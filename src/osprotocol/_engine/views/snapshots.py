@@ -183,6 +183,8 @@ def _why_stuck(reader: Reader, state: RunState) -> str | None:
 
     The causes are a thread that outlives its step, starvation that a worker has reported, a deadlock on limits, a
     paused queue or workflow, slots that only held runs have, and the lack of a suitable worker.
+
+    If a text names another run, `runs_named_in` in `holds.py` must find its id, or restricted viewers will see it.
     """
     if state.abandoned_step is not None and state.owner is not None:
         return _describe_abandoned_thread(state)

@@ -23,39 +23,62 @@ _MEDIAN_SAMPLE_SIZE = 1_000
 """How many of the newest decided requests, and of the newest runs, the medians read. Only completed runs count."""
 
 
+class _RunCount(NamedTuple):
+    """A row of the queries ``count_runs`` and ``count_runs_of_workflow``."""
+
+    workflow: str
+    status: str
+    runs: int
+    continued: int  # how many of the runs a retry or fork continues
+
+
+class _Timing(NamedTuple):
+    """How long a completed run took, or how long an answered request was open."""
+
+    workflow: str
+    ms: int
+
+
+class _OpenRequests(NamedTuple):
+    """The row of the query ``count_requests``."""
+
+    total: int
+    oldest_opened_at: int | None
+    expiring: int
+
+
 def read_statistics(reader: Reader, now: int, workflows: Container[str] | None = None) -> Statistics:
     """Return the statistics of runs and open requests at `now`, for the given workflows or for all if that is None."""
 
-    def rows(query: str, *arguments: int) -> list[tuple[Any, ...]]:
+    def read_rows(need: Need) -> list[tuple[Any, ...]]:
         # Whenever `workflows` is given, the first column of each query is the workflow.
-        all_rows = reader.rows(query, arguments)
+        all_rows = reader.rows(*need)
         return all_rows if workflows is None else [(name, *columns) for name, *columns in all_rows if name in workflows]
 
-    queries: list[tuple[Any, ...]] = [
-        ("count_runs",),
-        ("newest_answers", _MEDIAN_SAMPLE_SIZE),
-        ("newest_lengths", _MEDIAN_SAMPLE_SIZE),
+    needs: list[Need] = [
+        ("count_runs", ()),
+        ("newest_answers", (_MEDIAN_SAMPLE_SIZE,)),
+        ("newest_lengths", (_MEDIAN_SAMPLE_SIZE,)),
+        ("count_requests" if workflows is None else "count_requests_by_workflow", (now + _HOUR_US,)),
+        ("count_failed" if workflows is None else "count_failed_by_workflow", (now - 24 * _HOUR_US,)),
     ]
-    queries.append(("count_requests" if workflows is None else "count_requests_by_workflow", now + _HOUR_US))
-    queries.append(("count_failed" if workflows is None else "count_failed_by_workflow", now - 24 * _HOUR_US))
-    counts, answers, durations, requests, failures = reader.read_all(lambda query_spec: rows(*query_spec), queries)
-    waits = _waits_ms(answers)
+    count_rows, answer_rows, duration_rows, request_rows, failure_rows = reader.read_all(read_rows, needs)
+    counts = list(map(_RunCount._make, count_rows))
+    waits = _waits_in(answer_rows)
+    durations = list(map(_Timing._make, duration_rows))
     if workflows is None:  # these queries return one row of totals, and need not look up each request's run
-        [(open_count, oldest_opened_at, expiring_count)], [(failed_count,)] = requests, failures
+        [requests] = map(_OpenRequests._make, request_rows)
+        [(failed_count,)] = failure_rows
     else:
-        open_count, expiring_count = sum(number for _, number, _, _ in requests), sum(number for *_, number in requests)
-        oldest_opened_at = min((opened_at for _, _, opened_at, _ in requests), default=None)
-        failed_count = sum(number for _, number in failures)
+        requests = _combine([_OpenRequests._make(columns) for _workflow, *columns in request_rows])
+        failed_count = sum(runs for _workflow, runs in failure_rows)
     return Statistics(
         at=to_datetime(now),
-        runs={
-            status.value: sum(run_count for _, row_status, run_count, _ in counts if row_status == status)
-            for status in RunStatus
-        },
+        runs={status.value: sum(count.runs for count in counts if count.status == status) for status in RunStatus},
         failed_last_day=failed_count,
-        open_requests=open_count,
-        oldest_request_at=None if oldest_opened_at is None else to_datetime(oldest_opened_at),
-        expiring_within_hour=expiring_count,
+        open_requests=requests.total,
+        oldest_request_at=None if requests.oldest_opened_at is None else to_datetime(requests.oldest_opened_at),
+        expiring_within_hour=requests.expiring,
         median_ms=_median(durations),
         median_wait_ms=_median(waits),
         workflows=tuple(_by_workflow(counts, waits, durations)),
@@ -69,36 +92,43 @@ def read_workflow_statistics(reader: Reader, workflow: str) -> WorkflowStatistic
         ("newest_answers", (_MEDIAN_SAMPLE_SIZE,)),
         ("newest_lengths", (_MEDIAN_SAMPLE_SIZE,)),
     ]
-    counts, answers, durations = reader.read_all(lambda need: reader.rows(*need), needs)
-    return next(iter(_by_workflow(counts, _waits_ms(answers), durations)), None)
+    count_rows, answer_rows, duration_rows = reader.read_all(lambda need: reader.rows(*need), needs)
+    counts = list(map(_RunCount._make, count_rows))
+    durations = list(map(_Timing._make, duration_rows))
+    return next(iter(_by_workflow(counts, _waits_in(answer_rows), durations)), None)
 
 
-def _waits_ms(answers: list[tuple[Any, ...]]) -> list[tuple[Any, ...]]:
-    """Return the workflow of each answered request, and how long the request was open."""
-    return [(workflow, (closed_at - opened_at) // US_PER_MS) for workflow, opened_at, closed_at in answers]
+def _combine(groups: list[_OpenRequests]) -> _OpenRequests:
+    """Return the totals of the open requests of several workflows."""
+    opening_times = (group.oldest_opened_at for group in groups if group.oldest_opened_at is not None)
+    return _OpenRequests(
+        total=sum(group.total for group in groups),
+        oldest_opened_at=min(opening_times, default=None),
+        expiring=sum(group.expiring for group in groups),
+    )
 
 
-def _median(rows: list[tuple[Any, ...]], workflow: str | None = None) -> int | None:
-    """Return the median of rows of workflow and milliseconds, for one workflow or for all; None without such rows."""
-    times_ms = [time_ms for name, time_ms in rows if workflow in (None, name)]
+def _waits_in(rows: list[tuple[Any, ...]]) -> list[_Timing]:
+    """Return how long each request in the rows of ``newest_answers`` was open."""
+    return [_Timing(workflow, (closed_at - opened_at) // US_PER_MS) for workflow, opened_at, closed_at in rows]
+
+
+def _median(timings: list[_Timing], workflow: str | None = None) -> int | None:
+    """Return the median in milliseconds, for one workflow or for all; None if there are no such timings."""
+    times_ms = [timing.ms for timing in timings if workflow in (None, timing.workflow)]
     return round(statistics.median(times_ms)) if times_ms else None
 
 
 def _by_workflow(
-    counts: list[tuple[Any, ...]], waits: list[tuple[Any, ...]], durations: list[tuple[Any, ...]]
+    counts: list[_RunCount], waits: list[_Timing], durations: list[_Timing]
 ) -> Iterable[WorkflowStatistics]:
-    """Yield the statistics of each workflow that has runs, sorted by name.
-
-    Args:
-        counts: rows of workflow, status, number of runs, and how many of those a retry or fork continues.
-        waits: rows of workflow and the milliseconds until a request was answered.
-        durations: rows of workflow and the milliseconds that a completed run took.
-    """
-    for workflow in sorted({name for name, *_ in counts}):
+    """Yield the statistics of each workflow that has runs, sorted by name."""
+    for workflow in sorted({count.workflow for count in counts}):
+        own_counts = [count for count in counts if count.workflow == workflow]
         yield WorkflowStatistics(
             workflow=workflow,
-            runs={status: number for name, status, number, _ in counts if name == workflow},
-            continued=sum(number for name, status, _, number in counts if (name, status) == (workflow, "failed")),
+            runs={count.status: count.runs for count in own_counts},
+            continued=sum(count.continued for count in own_counts if count.status == "failed"),
             median_ms=_median(durations, workflow),
             median_wait_ms=_median(waits, workflow),
         )

@@ -11,10 +11,10 @@ from __future__ import annotations
 from collections.abc import Collection
 from contextlib import suppress
 from itertools import islice
-from typing import Any
+from typing import Any, NamedTuple
 
 from osprotocol._engine.views.checkpoints import shown_checkpoints, stored_checkpoints
-from osprotocol._engine.views.lists import one_of
+from osprotocol._engine.views.filters import one_of
 from osprotocol._engine.views.steps import StepRecords, read_steps, with_checkpoints
 from osprotocol._lifecycle.formats import SAGAS
 from osprotocol._lifecycle.state import RunState
@@ -33,6 +33,27 @@ _EVENTS = (
 """Selects a run's events in a range of numbers. The braces take a further condition."""
 _EVENTS_AT_ONCE = 200
 """How many of the events after a page's range are read at a time."""
+_EVENTS_THAT_CREATE_OR_REMOVE = frozenset((STEPS_RUNNING, *SET_ASIDE_EVENTS))
+"""The types of events that can create or remove the records at other positions than their own.
+
+The first lists the steps that are executing. With the others, a retry or fork *sets aside* what it executes again.
+"""
+
+
+class _PageRange(NamedTuple):
+    """The consecutive events in which the operations of a page began.
+
+    Attributes:
+        after: the number of the event before the range.
+        last: the number of the last event in the range; `after` if the range is empty.
+        rows: the events, as rows of `_EVENTS`.
+        positions: the operations that the events mention. Some may have begun earlier, and are not on the page.
+    """
+
+    after: int
+    last: int
+    rows: list[tuple[Any, ...]]
+    positions: list[str]
 
 
 class _NumberedStepRecords(StepRecords):
@@ -48,7 +69,8 @@ class _NumberedStepRecords(StepRecords):
 
     def read_row(self, row: tuple[Any, ...]) -> int:
         """Apply the event in a row of `_EVENTS`, and return the event's number."""
-        event, count_before = event_of_row(row), len(self.records)
+        event = event_of_row(row)
+        count_before = len(self.records)
         with suppress(CorruptDatabaseError):  # the other records are still shown
             self.read(event)
         # A dict keeps its insertion order, so the records that this event has added are the last ones.
@@ -56,26 +78,50 @@ class _NumberedStepRecords(StepRecords):
             self.first_event_by_position[position] = event.number
         return event.number
 
+    def begun_in(self, page_range: _PageRange) -> list[StepRecord]:
+        """Return the records of the operations that began in a range of events."""
+        return [
+            record
+            for position, record in self.records.items()
+            if page_range.after < self.first_event_by_position[position] <= page_range.last
+        ]
+
 
 def step_page(reader: Reader, run: RunState, after: int, limit: int) -> Page[StepRecord]:
     """Return about `limit` operations that began after the event number `after`, each in its current state.
 
     Only the current chapter is listed. The last page also has the records of `StepRecords.unrecorded`.
     """
-    after = last_number = max(after, run.chapter - 1)
-    first_query = _EVENTS.format("true"), (run.key, last_number, run.event, limit)
-    reader.fetch([first_query, ("checkpoints_of_run", (run.key,))])
-    # First find the page's range: read events until they mention `limit` operations. Some of those may have begun
-    # before the range, and `on_page` drops them later.
-    scanned, rows_in_range = _NumberedStepRecords(), list[tuple[Any, ...]]()
-    while len(scanned.first_event_by_position) < limit and (
-        rows := reader.rows_for_display(_EVENTS.format("true"), (run.key, last_number, run.event, limit))
-    ):
+    page_range = _find_range(reader, run, max(after, run.chapter - 1), limit)
+    records = _with_their_checkpoints(reader, run, _current_records(reader, run, page_range))
+    if page_range.rows and page_range.last < run.event:
+        return Page(items=tuple(records), next_cursor=str(page_range.last))
+    return Page(items=(*records, *_unrecorded(reader, run)))
+
+
+def _find_range(reader: Reader, run: RunState, after: int, limit: int) -> _PageRange:
+    """Read the events after the number `after`, until they mention `limit` operations or the journal ends."""
+    sql = _EVENTS.format("true")
+    # The checkpoints are needed later, and share this round trip.
+    reader.fetch([(sql, (run.key, after, run.event, limit)), ("checkpoints_of_run", (run.key,))])
+    scanned = _NumberedStepRecords()
+    rows_in_range: list[tuple[Any, ...]] = []
+    last_number = after
+    while len(scanned.first_event_by_position) < limit:
+        rows = reader.rows_for_display(sql, (run.key, last_number, run.event, limit))
+        if not rows:
+            break
         for row in rows:
-            if len(scanned.first_event_by_position) < limit:
-                last_number = scanned.read_row(row)
-                rows_in_range.append(row)
-    positions, rebuilt = [*scanned.first_event_by_position], _NumberedStepRecords()
+            if len(scanned.first_event_by_position) >= limit:
+                break
+            last_number = scanned.read_row(row)
+            rows_in_range.append(row)
+    return _PageRange(after, last_number, rows_in_range, positions=list(scanned.first_event_by_position))
+
+
+def _current_records(reader: Reader, run: RunState, page_range: _PageRange) -> list[StepRecord]:
+    """Build the records of a page from the earlier events that concern them, the range itself, and later events."""
+    positions = page_range.positions
 
     def related_rows(types: Collection[str], start: int, end: int, max_rows: int) -> list[tuple[Any, ...]]:
         # Select the events of the page's operations, and all events of the given types. The start and end of a rollback
@@ -84,34 +130,22 @@ def step_page(reader: Reader, run: RunState, after: int, limit: int) -> Page[Ste
         sql = _EVENTS.format(f"{one_of('position', positions)} OR {one_of('type', types)}")
         return reader.rows_for_display(sql, (run.key, start, end, *positions, *types, max_rows))
 
-    def on_page() -> list[StepRecord]:
-        return [
-            record
-            for position, record in rebuilt.records.items()
-            if after < rebuilt.first_event_by_position[position] <= last_number
-        ]
-
-    # Then build the records from the earlier events that concern them, the range itself, and later events.
-    rows, read_through = (
-        related_rows({STEPS_RUNNING, *SET_ASIDE_EVENTS}, run.chapter - 1, after, ALL_ROWS) + rows_in_range,
-        last_number,
-    )
     # A record that has ended can only change if a retry or fork sets it aside. That cannot have happened while a run
     # without an origin is in its first attempt.
     may_be_set_aside = run.attempt > 1 or run.attempt_at is None or run.origin is not None
+    steps = _NumberedStepRecords()
+    rows = related_rows(_EVENTS_THAT_CREATE_OR_REMOVE, run.chapter - 1, page_range.after, ALL_ROWS) + page_range.rows
     while rows:
         for row in rows:
-            read_through = rebuilt.read_row(row)
-        if any(record.ended_at is None for record in on_page()):
-            rows = related_rows(
-                {STEPS_RUNNING, *STEPS_OVER, *SET_ASIDE_EVENTS}, read_through, run.event, _EVENTS_AT_ONCE
-            )
+            read_through = steps.read_row(row)
+        if any(record.ended_at is None for record in steps.begun_in(page_range)):
+            # The events in `STEPS_OVER` interrupt whatever is still running.
+            rows = related_rows({*_EVENTS_THAT_CREATE_OR_REMOVE, *STEPS_OVER}, read_through, run.event, _EVENTS_AT_ONCE)
+        elif may_be_set_aside:
+            rows = related_rows(SET_ASIDE_EVENTS, read_through, run.event, _EVENTS_AT_ONCE)
         else:
-            rows = related_rows(SET_ASIDE_EVENTS, read_through, run.event, _EVENTS_AT_ONCE) if may_be_set_aside else []
-    records = _with_their_checkpoints(reader, run, on_page())
-    if rows_in_range and last_number < run.event:
-        return Page(items=tuple(records), next_cursor=str(last_number))
-    return Page(items=(*records, *_unrecorded(reader, run)))
+            break
+    return steps.begun_in(page_range)
 
 
 def _with_their_checkpoints(reader: Reader, run: RunState, records: list[StepRecord]) -> list[StepRecord]:

@@ -1,10 +1,12 @@
 """Merges the events and parts of a run into the ordered, resumable items of `Execution.stream`.
 
 A *part* is a piece of live output that a step sends, and a `Segment` holds consecutive parts of one try. Each segment
-is stored with the number of the event that it follows, so all readers get the same order. Parts are numbered from
-``epoch * NUMBERS`` for each claim. Besides events and parts, the stream has two kinds of marker. A *gap* says that
-items were deleted before they could be read. A *discard* tells the consumer to drop a step's earlier parts, because the
-step runs again or has withdrawn them.
+is stored with the number of the event that it follows, so all readers get the same order. Each claim numbers its
+parts from ``epoch * NUMBERS_PER_CLAIM``. A segment without parts is a marker: the data ``[]`` begins a try, None ends
+one, and an empty position stands for deleted segments (`_store/kept_parts.py`).
+
+Besides events and parts, the stream has two kinds of item. A *gap* says that items were deleted before they could be
+read. A *discard* tells the consumer to drop a step's earlier parts, because the step runs again or has withdrawn them.
 
 Every item has a cursor, after which a new reader can resume. Such a reader still scans the earlier parts without
 returning them. They show which steps need a discard, and whether a secret began before the cursor.
@@ -33,7 +35,11 @@ from osprotocol.errors import InvalidValueError, RequestNotFoundError
 from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol.events import Event
 
-_EVENTS_AT_ONCE, _ROWS_AT_ONCE, _ITEMS_AT_ONCE = 200, 20, 1_000
+_EVENTS_AT_ONCE = 200
+_ROWS_AT_ONCE = 20
+"""How many rows of parts one read selects. A row has one or more segments."""
+_ITEMS_AT_ONCE = 1_000
+"""A batch with this many items takes no further segment."""
 _EXACT_PIECES = 1_000
 """How many of the latest skipped text parts a redactor gets one by one when a reader resumes.
 
@@ -120,7 +126,7 @@ class StreamReader(RunFollower[StreamItem | Event]):
         fully: how thoroughly to redact parts, as for `redact`; None does not redact them at all.
 
     Attributes:
-        _after: the resume cursor. Items up to it are not returned.
+        _after: the resume cursor. Items up to it are not returned. It never changes, unlike the read position below.
         _event_number: the number of the last event that was processed.
         _part_number: the number of the last part that was processed. It starts at 0 even when the reader resumes.
         _chapter: the chapter of the last segment.
@@ -133,34 +139,48 @@ class StreamReader(RunFollower[StreamItem | Event]):
         super().__init__(run)
         self._after = parse_cursor(after, run.id, run.event)
         self._fully = fully
-        self._event_number, self._part_number, self._chapter = self._after.event, 0, 0
+        self._event_number = self._after.event
+        self._part_number = 0
+        self._chapter = 0
         self._try_by_step: dict[tuple[str, str], _StreamedTry] = {}
         self._is_past_known = not self._after.number
 
     def read(self, reader: Reader) -> list[StreamItem | Event]:
+        """Return the next batch, and set `has_more` and `is_over`. `RunFollower.follow` calls this hook."""
         events_query = "stream_events", (self.key, self._event_number, _EVENTS_AT_ONCE)
         parts_query = "stream_parts", (self.key, self._part_number, _ROWS_AT_ONCE)
         state = self.load(reader, events_query, parts_query)
         # The events are read first, so all parts that precede any of them are stored by the time of the second query.
-        event_rows, part_rows = deque(reader.rows_for_display(*events_query)), reader.rows(*parts_query)
-        self.has_more = len(event_rows) == _EVENTS_AT_ONCE or len(part_rows) == _ROWS_AT_ONCE
+        event_rows = deque(reader.rows_for_display(*events_query))
+        part_rows = reader.rows(*parts_query)
+        items, self.has_more = self._merge(event_rows, part_rows, state.event)
+        self.is_over = state.is_final and not self.has_more
+        return reader.durable(items)
+
+    def _merge(
+        self, event_rows: deque[tuple[Any, ...]], part_rows: list[tuple[Any, ...]], newest_event: int
+    ) -> tuple[list[StreamItem | Event], bool]:
+        """Consume events and segments in stream order. Return their items, and whether to read again at once.
+
+        Rows that are left over are selected again by the next read.
+        """
+        may_have_more_events = len(event_rows) == _EVENTS_AT_ONCE
         items: list[StreamItem | Event] = []
         for segment in _segments(part_rows):
             while event_rows and self._event_number < segment.event:
-                items += self._consume_event(event_rows, segment.event)
-            if self._event_number < segment.event or len(items) >= _ITEMS_AT_ONCE:
-                # Either the batch is full, or the segment's event has not been read. Read again at once, unless that
-                # event is newer than the loaded state.
-                self.has_more = self._event_number >= segment.event or segment.event <= state.event
-                break
+                items += self._consume_event(event_rows, until=segment.event)
+            if self._event_number < segment.event:
+                # The segment's event has not been read. Read again at once, unless it is newer than the loaded state.
+                return items, segment.event <= newest_event
+            if len(items) >= _ITEMS_AT_ONCE:
+                return items, True
             if segment.last > self._part_number:
                 items += self._consume_segment(segment)
-        else:
-            # If the query for parts reached its limit, unread parts may precede the remaining events.
-            while event_rows and len(part_rows) < _ROWS_AT_ONCE:
-                items += self._consume_event(event_rows, None)
-        self.is_over = state.is_final and not self.has_more
-        return reader.durable(items)
+        if len(part_rows) == _ROWS_AT_ONCE:
+            return items, True  # unread parts may precede the remaining events
+        while event_rows:
+            items += self._consume_event(event_rows, until=None)
+        return items, may_have_more_events
 
     def _consume_event(self, rows: deque[tuple[Any, ...]], until: int | None) -> Iterator[StreamItem | Event]:
         """Advance by one event, and yield it if it belongs in the stream.
@@ -182,39 +202,54 @@ class StreamReader(RunFollower[StreamItem | Event]):
         rows.popleft()
         if event.type in _KIND_BY_TYPE:
             wire_event = wire_event_or_damage(self.run_id, 0, event)
-            # Leave out waits for messages, and the requests that a retry or fork has copied from its source.
-            if not event.type.startswith("request.") or (
-                event.name != "message" and wire_event.data.get("requestId", "").rpartition("-")[0] == self.run_id
-            ):
+            is_about_request = event.type.startswith("request.")
+            if not is_about_request or self._is_shown_request(wire_event, event.name):
                 yield wire_event
+
+    def _is_shown_request(self, event: Event, kind: str | None) -> bool:
+        """Return False for a wait for a message, and for a request that a retry or fork has copied from its source."""
+        if kind == "message":
+            return False
+        # A request's id is its run's id, a hyphen and a number.
+        request_id: str = event.data.get("requestId", "")
+        return request_id.rpartition("-")[0] == self.run_id
 
     def _consume_segment(self, segment: Segment) -> Iterator[StreamItem]:
         """Yield the items for a segment: a gap and a discard if they are needed, and then its parts."""
-        first_number, read_through = segment.first, self._part_number
+        read_through = self._part_number
         self._part_number = segment.last
-        self._is_past_known |= segment.has_parts and first_number <= self._after.number
-        # A jump in the numbers means that parts are missing, except at the first number of a claim. A segment without a
-        # position stands for deleted segments.
-        follows_missing_parts = (
-            first_number % NUMBERS_PER_CLAIM and first_number > max(read_through, self._after.number) + 1
-        )
-        if follows_missing_parts or not segment.position:
+        if segment.has_parts and segment.first <= self._after.number:
+            self._is_past_known = True
+        if self._reveals_gap(segment, read_through):
             for earlier_try in self._try_by_step.values():
                 earlier_try.may_lack_tail = True
-            yield from self._item(segment, first_number, _GAP, None)
+            yield from self._item(segment, segment.first, _GAP, None)
         if segment.chapter != self._chapter:
-            self._chapter, self._try_by_step = segment.chapter, {}
-        step, epoch = (segment.position, segment.name), first_number // NUMBERS_PER_CLAIM
+            self._chapter = segment.chapter
+            self._try_by_step = {}
+
+        step = segment.position, segment.name
+        epoch = segment.first // NUMBERS_PER_CLAIM
         step_try = self._try_by_step.get(step)
         if step_try is None and segment.data is None:  # a gap, or the end of a try whose parts were deleted
             return
-        # The segment begins a new try, which replaces whatever the step has sent before.
         if step_try is None or (step_try.epoch, step_try.attempt) != (epoch, segment.attempt):
-            if step_try.has_parts if step_try else self._may_replace_deleted_parts(segment):
-                yield from self._item(segment, first_number, _DISCARD, None)
+            # The segment begins a new try, which replaces whatever the step has sent before.
+            needs_discard = self._may_replace_deleted_parts(segment) if step_try is None else step_try.has_parts
+            if needs_discard:
+                yield from self._item(segment, segment.first, _DISCARD, None)
             redactor = None if self._fully is None else StreamRedactor(fully=self._fully)
             step_try = self._try_by_step[step] = _StreamedTry(epoch, segment.attempt, redactor)
         yield from self._parts_of(segment, step_try, read_through)
+
+    def _reveals_gap(self, segment: Segment, read_through: int) -> bool:
+        """Return whether a segment stands for deleted parts, or follows some. `read_through` is the last part read."""
+        if not segment.position:
+            return True
+        # A jump in the numbers means that parts are missing, except at the first number of a claim.
+        begins_claim = segment.first % NUMBERS_PER_CLAIM == 0
+        expected_number = max(read_through, self._after.number) + 1
+        return not begins_claim and segment.first > expected_number
 
     def _may_replace_deleted_parts(self, segment: Segment) -> bool:
         """Guess whether the consumer has parts of an earlier try of this step, which have since been deleted.
@@ -226,7 +261,8 @@ class StreamReader(RunFollower[StreamItem | Event]):
         # The step has withdrawn its parts, and any consumer that resumes may have some of them.
         if segment.attempt == NO_TRY:
             return self._after.event > 0
-        may_repeat = segment.attempt > 1 or segment.first // NUMBERS_PER_CLAIM > self._after.number // NUMBERS_PER_CLAIM
+        is_from_later_claim = segment.first // NUMBERS_PER_CLAIM > self._after.number // NUMBERS_PER_CLAIM
+        may_repeat = segment.attempt > 1 or is_from_later_claim
         return may_repeat and not self._is_past_known
 
     def _parts_of(self, segment: Segment, step_try: _StreamedTry, read_through: int) -> Iterator[StreamItem]:
@@ -281,8 +317,10 @@ class StreamReader(RunFollower[StreamItem | Event]):
         # Each chapter uses the same positions again, so the key of a step includes a later chapter.
         key = segment.position if segment.chapter == 1 else f"{segment.chapter}:{segment.position}"
         step = segment.name if self._fully is None else redact(segment.name, fully=self._fully)
-        kind, data = ("part", data) if rank == _PART else ("discard", {"key": key})
-        yield StreamItem(kind=kind, data=data, cursor=cursor.text(self.run_id), step=step, key=key)
+        if rank == _PART:
+            yield StreamItem(kind="part", data=data, cursor=cursor.text(self.run_id), step=step, key=key)
+        else:
+            yield StreamItem(kind="discard", data={"key": key}, cursor=cursor.text(self.run_id), step=step, key=key)
 
 
 def _segments(rows: list[tuple[Any, ...]]) -> Iterator[Segment]:

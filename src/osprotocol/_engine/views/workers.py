@@ -44,11 +44,11 @@ def unserved_queue(reader: Reader, run: RunState) -> str | None:
     ]
     if not definitions:
         return RunLabels.parse_or_empty(run.labels).declared_queue
+    newest_queue = definitions[0].queue
     # The default queue is to blame only if none of these workers serves the workflow's queue.
-    is_queue_to_blame = definitions[0].queue != DEFAULT_QUEUE or not any(
-        definition.is_served for definition in definitions
-    )
-    return definitions[0].queue if is_queue_to_blame else None
+    if newest_queue == DEFAULT_QUEUE and any(definition.is_served for definition in definitions):
+        return None
+    return newest_queue
 
 
 def describe_unserved(queue: str, workflow: str) -> str:
@@ -75,9 +75,9 @@ def worker_info(row: tuple[Any, ...], now: int, is_alive: Callable[[int], bool])
         abandoned_threads,
         stopped_at,
         queues,
-        *owned_columns,
+        run_count,
+        holds_since,
     ) = row
-    run_count, holds_since = owned_columns
     if status == "alive" and not is_alive(key):
         status = "dead" if stopped_at is None else "stopped"
     queue_names, selected, child_workflows = _sorted_names(workflows, accepts, queues)
@@ -107,7 +107,7 @@ def worker_info(row: tuple[Any, ...], now: int, is_alive: Callable[[int], bool])
 def _sorted_names(workflows: str, accepts: str | None, queues: str | None) -> tuple[tuple[str, ...], ...]:
     """Return three sorted tuples: a worker's queues, its selected workflows, and those it executes only as children.
 
-    The arguments are the JSON columns of the worker's row.
+    The arguments are the JSON columns of the worker's row, which `_runtime/peers.py` describes.
     """
     selected, definitions = definitions_in(workflows, accepts)
     served_queues = {definition.queue for definition in definitions.values()} | queues_in(queues, accepts)
@@ -115,7 +115,10 @@ def _sorted_names(workflows: str, accepts: str | None, queues: str | None) -> tu
 
 
 def split_worker_problem(problem: str) -> tuple[str, str]:
-    """Split the `problem` of a worker into its cause and its remedy, which is the last sentence."""
+    """Split the `problem` of a worker into its cause and its remedy, which is the last sentence.
+
+    This parses the texts of `_problem`, for `_services/incidents/rules.py`, which has only the wire form.
+    """
     cause, _, remedy = problem.rpartition(". ")
     return cause, remedy
 

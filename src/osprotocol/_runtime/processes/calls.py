@@ -4,6 +4,9 @@ Functions and classes are pickled by name, and the step process imports them. Pl
 reasons. The name of a decorated function refers to the outermost wrapper, so a function is identified by its name and
 its depth below the decorators (`Location`). And the worker may have loaded a module from a script or from a file that
 is not on the path, so the file of each module is sent along.
+
+The worker calls `dump_call`, and the step process passes the result to `load_call`. A function's *layers* are its
+outermost wrapper and all that it wraps, from the outside in; see `layers_at`.
 """
 
 from __future__ import annotations
@@ -35,7 +38,7 @@ from osprotocol.workflow import StepDefinition
 
 
 class ProcessCall(NamedTuple):
-    """What a step process executes. `dump_call` pickles a plain tuple with these fields, in this order.
+    """What a step process executes.
 
     Attributes:
         function: the step's function.
@@ -44,6 +47,8 @@ class ProcessCall(NamedTuple):
         kwargs: the keyword arguments.
         is_task_kept: for the step of a task, whether the task lacks ``keep=0``; None for other steps.
         hooks: the `@around_step` hooks.
+        start_hooks: the hooks for starts of runs. They are sent only so that the process imports their modules, which
+            registers them.
     """
 
     function: Any
@@ -53,8 +58,6 @@ class ProcessCall(NamedTuple):
     is_task_kept: bool | None
     hooks: tuple[Hook, ...]
     start_hooks: list[Hook]
-    """The hooks for starts of runs. They are sent only so that the process imports their modules, which registers
-    them."""
 
 
 class _CallPickler(pickle.Pickler):
@@ -72,6 +75,10 @@ class _CallPickler(pickle.Pickler):
         self._definition = definition
 
     def reducer_override(self, obj: Any) -> Any:
+        """Return the function and arguments that rebuild `obj`, or `NotImplemented` to pickle it as usual.
+
+        `pickle.Pickler` calls this hook for each object that is not plain data.
+        """
         # These functions rebuild the other objects, so they must be pickled in the standard way.
         if obj is _function_at or obj is _codec_at or obj is _bind_method:
             return NotImplemented
@@ -82,7 +89,7 @@ class _CallPickler(pickle.Pickler):
             return _codec_at, tuple(codec_location)
         if isinstance(obj, type):
             self._add_module(obj.__module__)
-        elif callable(obj) and (isinstance(obj, FunctionType) or "__wrapped__" in getattr(obj, "__dict__", ())):
+        elif _is_function_or_wrapper(obj):
             location = locate(obj)
             if location is not None:
                 self._add_module(location.module)
@@ -95,13 +102,11 @@ class _CallPickler(pickle.Pickler):
         Importing that step creates the codec again, so the codec need not be picklable.
         """
         location = locate(underlying_function(self._definition.function))
-        for depth, layer in enumerate(layers_at(location.module, location.name) if location else ()):
+        if location is None:
+            return None
+        for depth, layer in enumerate(layers_at(location.module, location.name)):
             layer_definition = getattr(layer, "__osp_step__", None)
-            if (
-                location
-                and layer_definition is not None
-                and layer_definition.options.codec is self._definition.options.codec
-            ):
+            if layer_definition is not None and layer_definition.options.codec is self._definition.options.codec:
                 return location._replace(depth=depth)
         return None
 
@@ -120,6 +125,11 @@ class _CallPickler(pickle.Pickler):
             self.modules[module] = source
 
 
+def _is_function_or_wrapper(obj: object) -> bool:
+    """Return whether an object is a function, or a callable object around one, such as `functools.cache` makes."""
+    return callable(obj) and (isinstance(obj, FunctionType) or "__wrapped__" in getattr(obj, "__dict__", ()))
+
+
 def dump_call(
     definition: StepDefinition, args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> tuple[bytes, dict[str, ModuleSource]]:
@@ -133,9 +143,18 @@ def dump_call(
     importable_start_hooks = [
         hook for hook in start_hooks.values() if (location := locate(hook)) and location.module != MAIN
     ]
-    pickler, hooks = _CallPickler(definition), (tuple(step_hooks.values()), importable_start_hooks)
+    call = ProcessCall(
+        function=definition.function,
+        codec=definition.options.codec,
+        args=args,
+        kwargs=kwargs,
+        is_task_kept=definition.is_task_kept,
+        hooks=tuple(step_hooks.values()),
+        start_hooks=importable_start_hooks,
+    )
+    pickler = _CallPickler(definition)
     try:
-        pickler.dump((definition.function, definition.options.codec, args, kwargs, definition.is_task_kept, *hooks))
+        pickler.dump(tuple(call))  # a plain tuple, or this module would be added to `modules`
     except Exception as error:  # noqa: BLE001 - pickling calls the user's code
         raise _pickling_error(definition, args, kwargs, error) from None
     script = pickler.modules.get(MAIN)
@@ -151,7 +170,8 @@ def _pickling_error(
     definition: StepDefinition, args: tuple[Any, ...], kwargs: dict[str, Any], error: Exception
 ) -> Exception:
     """Return the error for a call that cannot be pickled. Each part is pickled alone to find the one at fault."""
-    step, function = f"step {definition.options.name!r}", definition.function
+    step = f"step {definition.options.name!r}"
+    function = definition.function
 
     def pickling_problem(part: Any) -> str | None:
         try:
@@ -181,6 +201,7 @@ class _CallUnpickler(pickle.Unpickler):
         self._modules = modules
 
     def find_class(self, module: str, name: str) -> Any:
+        """Return a class or function that the pickle names. `pickle.Unpickler` calls this hook."""
         load_module(module, self._modules.get(module))
         member = super().find_class(module, name)
         return self._importing(member) if member is _function_at or member is _codec_at else member
