@@ -168,6 +168,7 @@ class EmbeddedEngine:
         self.store = self._backend.open_store(path, self.clock, durability, vfs)
         self.writer = Writer(self.store, self._on_commit, self._backend.new_thread())
         self.readers = ReaderPool(self.store, self._backend.new_thread)
+        # The lambdas defer the lookup of `router`, which is built later because it needs the other parts.
         self.run_logs = RunLogs(self.readers, self.writer, self.clock, lambda: self.router.wake_subscribers())
         self.worker = Worker(
             self.store,
@@ -272,6 +273,7 @@ class EmbeddedEngine:
     async def _read_run(self, run_id: str, read: Callable[[Reader, int], T], query: str, *arguments: object) -> T:
         """Return `read(reader, key)` for a run. Its named `query` joins the lookup's round trip if the key is known."""
         self._check_open()
+        # No run has the key 0, so for an unknown key the query in advance finds nothing, and `read` makes its own.
         needs = [("load_run_by_id", (run_id,)), (query, (self._key_by_id.get(run_id, 0), *arguments))]
         return await self.readers.read(lambda reader: read(reader, find_key(reader, run_id)), needs)
 
@@ -391,9 +393,12 @@ class EmbeddedEngine:
         refuse_connection(options)
         if self._membership is not None:
             self._membership.before_start(workflow.name)
-        actor, key, ids = acting.get(), options and options.idempotency_key, []
+        actor = acting.get()
+        by = None if actor is None else actor.person
+        key = None if options is None else options.idempotency_key
+        ids: list[str] = []
         for offset in range(0, len(inputs), _STARTS_PER_COMMIT):
-            batch, by = inputs[offset : offset + _STARTS_PER_COMMIT], None if actor is None else actor.person
+            batch = inputs[offset : offset + _STARTS_PER_COMMIT]
             starts = [self.worker.starts.build(workflow, data, options, by, self.person) for data in batch]
             if key is not None:
                 starts = [
@@ -416,7 +421,8 @@ class EmbeddedEngine:
         again: bool = False,
         by: str | None = None,
     ) -> Update:
-        key, actor = (await self.find(run_id)).key, acting.get()
+        key = (await self.find(run_id)).key
+        actor = acting.get()
         by = by or (self.person if actor is None else actor.person)
         check_person(by)
         new_run = retry_fork.NewRun(self.ids.run_id(self.clock.now()), kind, after_step, again, by, actor)
@@ -501,13 +507,14 @@ class EmbeddedEngine:
             return update
         # Add the listener before the read, so that it misses nothing in between.
         key = await self._key_of(run_id)
-        stop, is_final = self.router.listeners.add(key, listener), True
+        stop_listening = self.router.listeners.add(key, listener)
+        keeps_listener = False  # unless the read succeeds, and the run can still change
         try:
             update = await self.readers.read_small(partial(self._read_update, run_id), needs=())
-            is_final = update.status.is_final
+            keeps_listener = not update.status.is_final
         finally:
-            if is_final:
-                stop()
+            if not keeps_listener:
+                stop_listening()
         self.router.watch(key, None)
         return update
 
@@ -561,9 +568,11 @@ class EmbeddedEngine:
 
     async def read_events(self, run_id: str | None, after: int, limit: int) -> list[Event]:
         def read(reader: Reader, key: int | None = None) -> list[Event]:
-            id_by_key = {} if key is None or run_id is None or self._key_by_id.get(run_id) != key else {key: run_id}
             if limit < 0:
                 return newest_events(reader, key, -limit)
+            id_by_key = {}
+            if key is not None and run_id is not None and self._key_by_id.get(run_id) == key:
+                id_by_key[key] = run_id  # the id is cached, so it is not shortened, and need not be read
             return events_after(reader, key, after, limit, id_by_key)
 
         self._check_open()
@@ -613,7 +622,8 @@ class EmbeddedEngine:
     # -------------------------------------------------------------- maintenance
 
     async def delete(self, run_id: str) -> None:
-        run, actor = await self.find(run_id), acting.get()
+        run = await self.find(run_id)
+        actor = acting.get()
         self.run_logs.flush()
         await self.writer.execute_grouped(retention.delete, retention.DeleteRequest(run, actor), force_sync=True)
         self.router.notify_deleted()
@@ -682,7 +692,7 @@ class EmbeddedEngine:
     async def workers(self) -> list[WorkerInfo]:
         await self._yield_to_loop()
         rows = await self.readers.read_small(
-            lambda reader: reader.rows_for_display("all_workers", (limits.PAGE_SIZE,)), ()
+            lambda reader: reader.rows_for_display("all_workers", (limits.PAGE_SIZE,)), needs=()
         )
         is_alive = self.database.observe_workers()
         return [worker_info(row, self.clock.now(), is_alive) for row in rows]

@@ -2,8 +2,11 @@
 
 An `Approval` is always true, so code must read its *verdict*: ``.approved``, ``.outcome`` or ``.require()``.
 
-A dropped result that is missed stops nothing, and a verdict that is wrongly thought to be read later
-causes a warning instead of a question.
+Both likely mistakes are mild. If a dropped result is missed, the run is not stopped. If the verdict is wrongly thought
+to be read later, there is a warning instead of a question to an operator.
+
+An `await` compiles to ``GET_AWAITABLE`` and a loop around ``SEND``, which jumps to its argument when the result is
+there. The instruction at that place is the result's *consumer*: ``POP_TOP`` drops it, and ``STORE_FAST`` assigns it.
 
 README.md in this folder has a row for each guess, with its safe default and what happens if it is wrong.
 """

@@ -49,7 +49,11 @@ class Clauses(NamedTuple):
 
 
 def clauses_in(handler: Sequence[dis.Instruction]) -> Clauses:
-    """Return the clauses of the handler that begins with these instructions."""
+    """Return the clauses of the handler that begins with these instructions.
+
+    Each clause compiles to its test, ``CHECK_EXC_MATCH``, and a jump to the next clause for an exception that does not
+    match. Anything else counts as `has_other`.
+    """
     tests: list[Test] = []
     while True:
         test = tuple(takewhile(_may_be_resolved, handler))

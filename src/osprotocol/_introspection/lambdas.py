@@ -62,11 +62,13 @@ def _encloses(node: ast.Lambda, code: CodeType) -> bool:
     """Return whether some code begins on the line of a lambda, and has an instruction from within that one's body."""
     body_start = node.body.lineno, node.body.col_offset
     body_end = node.body.end_lineno, node.body.end_col_offset
+    # Positions are pairs of a line and a column. An instruction without an end column has no source.
     spans = (((line, start), (end_line, end)) for line, end_line, start, end in code.co_positions() if end)
     return node.lineno == code.co_firstlineno and any(body_start <= start and end <= body_end for start, end in spans)
 
 
 def _describe(node: ast.Lambda, code: CodeType) -> LambdaSource:
+    """Describe the body of a lambda. Its own variables are replaced by numbers, so renaming them changes nothing."""
     parts = list(ast.walk(node))
     own_variables = [part.arg for part in parts if isinstance(part, ast.arg)]
     own_variables += [part.id for part in parts if isinstance(part, ast.Name) and isinstance(part.ctx, ast.Store)]

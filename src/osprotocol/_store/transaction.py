@@ -10,7 +10,8 @@ the others, so its changes pass through three stages:
 3. *Written*: the store's subclass has sent the kept changes to the database.
 
 SQL that is run with `execute` bypasses these stages, and only a `savepoint` undoes it. Queries are passed by the names
-that they have in the ``sql`` folders, and they do not see staged or kept changes.
+that they have in the ``sql`` folders, and they do not see staged or kept changes. A run that the transaction has
+changed is *dirty* (`dirty_run.py`). The field `line` of a run names the queue of its limit.
 
 On PostgreSQL each read is a round trip, so an operation may first get *dry runs*: calls on a throwaway transaction that
 only discover its reads, which are then fetched together. After a conflict, the whole batch also runs again.
@@ -76,6 +77,8 @@ REPLY_RETENTION_US = 24 * 3_600_000_000
 SHORT_JOURNAL_EVENTS = 100
 """A chapter up to this length is read in the transaction that claims its run, and replays quickly."""
 _FIRST_COLUMN = 0
+_EMPTY_CHAIN = (0, "")
+"""The fields of the `ChainLink` that the first audit record follows."""
 
 
 class Change(NamedTuple):
@@ -580,6 +583,7 @@ class Transaction(ABC):
             # Either the run waits for a slot, or it has ended and freed its slot.
             holds_no_slot = state.placed_at is None or state.ended_at is not None
             if holds_no_slot:
+                # The entry stays False as long as only new runs have joined the queue.
                 self.changed_queues[state.line] = not is_new or self.changed_queues.get(state.line, False)
         if former_queue is not None and former_queue != state.line:
             self._keys_by_queue.setdefault(former_queue, {})[state.key] = None
@@ -628,7 +632,8 @@ class Transaction(ABC):
         while self._undo_log:
             dirty, state, event_count, has_changed_row = self._undo_log.pop()
             # Changes are undone newest first, so this change's events are the last ones in the list.
-            del self._new_events[len(self._new_events) - len(dirty.events) + event_count :]
+            added_count = len(dirty.events) - event_count
+            del self._new_events[len(self._new_events) - added_count :]
             del dirty.events[event_count:]
             if state is None:
                 del self._dirty_by_key[dirty.state.key]
@@ -697,7 +702,7 @@ class Transaction(ABC):
 
     def _write_audit(self) -> ChainLink:
         """Append the audit records to the hash chain of the audit log, and return the chain's new end."""
-        newest = next(iter(self.rows("newest_audit", 1)), (0, ""))
+        newest = next(iter(self.rows("newest_audit", 1)), _EMPTY_CHAIN)
         return append_to_chain(self.execute_many, self._audit, ChainLink._make(newest))
 
     def committed(self) -> dict[int, Change]:

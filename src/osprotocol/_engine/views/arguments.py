@@ -86,12 +86,9 @@ class ArgumentSearch:
         try:
             if large := large_value_in(text):
                 text = reader.large_value(large.digest).decode()
-            # Parsing is slow, and an input without the fragment cannot match.
-            value = (
-                mask_declared_secrets(from_json(text), secrets_schema_of(text))
-                if self.fragment in text.lower()
-                else None
-            )
+            value = None
+            if self.fragment in text.lower():  # parsing is slow, and an input without the fragment cannot match
+                value = mask_declared_secrets(from_json(text), secrets_schema_of(text))
         except (CorruptDatabaseError, ValueError):
             return False
         leaf_pairs = leaves(self._redacted(reader, workflow, value))
@@ -106,12 +103,14 @@ class ArgumentSearch:
         return [self._excerpt(reader, *run) for run in runs]
 
     def _excerpt(self, reader: Reader, key: int, workflow: str) -> str:
-        text, metadata = (reader.rows_for_display("start_of_input", (key, *_START_AND_METADATA)) or [(None, None)])[0]
+        rows = reader.rows_for_display("start_of_input", (key, *_START_AND_METADATA))
+        text, metadata = rows[0] if rows else (None, None)
         value = mask_declared_secrets(_parse_truncated(text or "null"), secrets_schema_of(metadata))
         leaf_values = list(map(_Leaf._make, leaves(self._redacted(reader, workflow, value))))
         for word in self._words:
             # The sort is stable, so this moves the values that contain the word to the front.
             leaf_values.sort(key=lambda leaf: word not in leaf.text.lower())
+        # Each value is labelled with the last key of its path, if it has a path. No more values than characters fit.
         assignments = (
             f"{path.rpartition('.')[2]}={cut(leaf_text, VALUE_CHARACTERS)}".removeprefix("=")
             for path, leaf_text in islice(leaf_values, EXCERPT_CHARACTERS)
@@ -124,13 +123,10 @@ class ArgumentSearch:
         Both the schema that a worker has stored and that of this process's code apply, since their versions may differ.
         """
         if workflow not in self._schemas_by_workflow:
-            local_workflow, stored_rows = (
-                known_workflows().get(workflow),
-                reader.query("find_setting", SECRETS_SETTING_PREFIX + workflow),
-            )
-            schema_texts = {scalar(stored_rows), None if local_workflow is None else secret_schema(local_workflow)} - {
-                None
-            }
+            local_workflow = known_workflows().get(workflow)
+            stored_text = scalar(reader.query("find_setting", SECRETS_SETTING_PREFIX + workflow))
+            local_text = None if local_workflow is None else secret_schema(local_workflow)
+            schema_texts = {stored_text, local_text} - {None}
             # Without any schema, one pass with None still masks what looks like a secret.
             self._schemas_by_workflow[workflow] = [decode_or(text, dict, {}) for text in schema_texts] or [None]
         for schema in self._schemas_by_workflow[workflow]:
@@ -146,6 +142,15 @@ def _rarity(word: str) -> int:
     return len(word) + 4 * sum(map(str.isdigit, word))
 
 
+def _without_last_token(text: str) -> str:
+    """Drop the word or number at the end of truncated JSON, which may be incomplete."""
+    # An odd number of quotes means that a string is open, and with escaped quotes one may be.
+    may_be_in_string = text.count('"') % 2 == 1 or '\\"' in text
+    if may_be_in_string and (last_word := _LAST_WORD.match(text[::-1])):
+        return text[: len(text) - last_word.end()]  # redaction would not recognize half of a secret
+    return text.rstrip("0123456789.-")
+
+
 def _parse_truncated(text: str) -> Any:
     """Parse the first characters of a stored input, which may end in the middle of a value; None if that fails.
 
@@ -153,14 +158,12 @@ def _parse_truncated(text: str) -> Any:
     """
     is_truncated = len(text) >= _READ_CHARACTERS
     if large_value_in(text):
-        text, is_truncated = text.partition('"preview":')[2].rstrip("}]").removesuffix('"'), True
-    if is_truncated and (last_word := _LAST_WORD.match(text[::-1])):
-        # Inside a string, drop the last word, because redaction would not recognize half of a token. An odd number of
-        # quotes means that a string is open, and with escaped quotes one may be. Outside a string, drop a number that
-        # may be incomplete.
-        text = (
-            text[: len(text) - last_word.end()] if text.count('"') % 2 or '\\"' in text else text.rstrip("0123456789.-")
-        )
+        # The preview is the placeholder's last field. Cut off what closes the placeholder and a final string.
+        _, _, preview = text.partition('"preview":')
+        text = preview.rstrip("}]").removesuffix('"')
+        is_truncated = True
+    if is_truncated:
+        text = _without_last_token(text)
     try:
         return from_json(text, allow_partial="trailing-strings")
     except ValueError:

@@ -27,6 +27,7 @@ They must match the bounds in the triggers that maintain ``ended_runs``.
 """
 OUTCOMES = ("completed", "failed")
 """The final statuses that these statistics cover. Cancelled runs are left out."""
+_HISTORY_HOURS = 48
 _RUNS_PER_SPAN = 100
 """How many of the newest runs are read for each workflow, outcome and hour."""
 _JOURNALS_PER_SPAN = 8
@@ -124,18 +125,15 @@ def sample_ended_runs(reader: Reader, workflows: Collection[str], now: int, hour
     # Only a span that has filled its sample can have more runs, and needs to be counted.
     reader.prefetch("count_in_span", (span for span, rows in rows_by_span.items() if len(rows) == _RUNS_PER_SPAN))
     for span, rows in rows_by_span.items():
-        weight = (
-            scalar(reader.rows_for_display("count_in_span", span)) / _RUNS_PER_SPAN
-            if len(rows) == _RUNS_PER_SPAN
-            else 1
-        )
+        weight: float = 1
+        if len(rows) == _RUNS_PER_SPAN:
+            weight = scalar(reader.rows_for_display("count_in_span", span)) / _RUNS_PER_SPAN
         for key, queue, ended_at, duration_us in rows:
             yield EndedRun(
                 span.workflow, key, queue, span.status, (now - ended_at) // HOUR_US, duration_us or 0, weight
             )
-    for children in reader.read_all(
-        lambda name: [*_ended_children(reader, name, now - hours * HOUR_US, now)], list(workflows)
-    ):
+    since = now - hours * HOUR_US
+    for children in reader.read_all(lambda name: [*_ended_children(reader, name, since, now)], list(workflows)):
         yield from children
 
 
@@ -146,17 +144,19 @@ def _ended_children(reader: Reader, workflow: str, since: int, now: int) -> Iter
     stops after a page that has no child run or that reaches a run created before `since`. Child runs further back are
     missed, such as one that began days ago and ended just now.
     """
-    key = ALL_ROWS
+    before_key = ALL_ROWS
     for page_size in _CHILD_PAGE_SIZES:
-        rows, has_children = reader.rows_for_display("newest_of_workflow", (workflow, key, page_size)), False
-        # The loop variable is the key of each run. Its last value is the cursor of the next page.
-        for key, queue, ended_at, duration_us, status, parent, _ in rows:
-            has_children |= parent is not None
-            if parent is not None and status in OUTCOMES and since < ended_at <= now:
+        rows = reader.rows_for_display("newest_of_workflow", (workflow, before_key, page_size))
+        has_children = False
+        for key, queue, ended_at, duration_us, status, parent, _created_at in rows:
+            if parent is None:
+                continue
+            has_children = True
+            if status in OUTCOMES and since < ended_at <= now:
                 yield EndedRun(workflow, key, queue, status, (now - ended_at) // HOUR_US, duration_us or 0)
         if len(rows) < page_size or not has_children:
             return
-        *_, oldest_created_at = rows[-1]
+        before_key, *_, oldest_created_at = rows[-1]
         if oldest_created_at < since:
             return
 
@@ -167,10 +167,10 @@ def read_history(reader: Reader, workflow: str, now: int) -> DurationHistory:
     Steps are read from a few sampled runs of each hour, and from the newest runs even if those have not ended. The
     steps that only record a `ctx.start` are left out.
     """
-    runs, count_by_hour_and_status = list(sample_ended_runs(reader, [workflow], now, 48)), Counter[tuple[int, str]]()
-    run_keys = {
-        (key,) for key, *_ in reader.rows_for_display("newest_of_workflow", (workflow, ALL_ROWS, _CHILD_PAGE_SIZES[0]))
-    }
+    runs = list(sample_ended_runs(reader, [workflow], now, _HISTORY_HOURS))
+    newest_rows = reader.rows_for_display("newest_of_workflow", (workflow, ALL_ROWS, _CHILD_PAGE_SIZES[0]))
+    run_keys = {(key,) for key, *_ in newest_rows}  # each tuple is the arguments of a query
+    count_by_hour_and_status = Counter[tuple[int, str]]()
     for run in runs:
         count_by_hour_and_status[run.hours_ago, run.status] += 1
         if count_by_hour_and_status[run.hours_ago, run.status] <= _JOURNALS_PER_SPAN:
@@ -179,7 +179,7 @@ def read_history(reader: Reader, workflow: str, now: int) -> DurationHistory:
     steps: dict[str, dict[int, list[int]]] = {}
     for key in sorted(run_keys):
         for name, ended_at, duration_us in reader.rows_for_display("step_lengths", key):
-            if 0 <= now - ended_at < 48 * HOUR_US and not name.startswith(START_STEP):
+            if 0 <= now - ended_at < _HISTORY_HOURS * HOUR_US and not name.startswith(START_STEP):
                 steps.setdefault(name, defaultdict(list))[(now - ended_at) // HOUR_US].append(duration_us)
     return DurationHistory(runs, steps)
 

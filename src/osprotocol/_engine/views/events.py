@@ -96,8 +96,9 @@ class EventCursor:
         # Another server has answered, so there was a failover. It may have lost the last event and reused that event's
         # cursor, which is why the time is compared too.
         if (last := self._last_event) is not None and self._server != reader.server:
-            stored_heads = reader.rows("visible_heads_since", (last.cursor - 1, 1))
-            if [(cursor, to_datetime(at)) for cursor, _, _, at, _ in stored_heads] != [(last.cursor, last.at)]:
+            rows = reader.rows("visible_heads_since", (last.cursor - 1, 1))  # the first event from that cursor on
+            stored = [(cursor, to_datetime(at)) for cursor, _, _, at, _ in rows]
+            if stored != [(last.cursor, last.at)]:
                 raise StoreError("the database", "a failover has lost events of this stream; read them again")
             self._server = reader.server
         if events:
@@ -191,7 +192,9 @@ def wire_event(run_id: str, cursor: int, event: Event) -> wire.Event:
         data=data,
         large=large,
     )
-    return converted._with_annex_of(event.value) if event.value and contains_metadata(event.value) else converted
+    if event.value and contains_metadata(event.value):
+        return converted._with_annex_of(event.value)  # keeps the type metadata of the stored value
+    return converted
 
 
 def log_lines(reader: Reader, key: int, after: int, limit: int) -> list[wire.LogLine]:

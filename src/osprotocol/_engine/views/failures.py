@@ -64,13 +64,16 @@ def period_of(filter: Filter, columns: int, now: int) -> Period:
     """
     page_size(columns, "columns")
     after, before = ended_bounds(filter)
-    # The double negations below divide and round up.
-    end_ms = now // US_PER_MS + 1 if filter.ended_before is None else -(-before // US_PER_MS)
+    end_ms = now // US_PER_MS + 1 if filter.ended_before is None else _divide_rounding_up(before, US_PER_MS)
     start_ms = end_ms - _DAY_US // US_PER_MS if filter.ended_after is None else after // US_PER_MS
     if start_ms >= end_ms:
         raise InvalidOptionError("ended_after", "must be before ended_before, which is now if you leave it out")
-    width_ms = -(-(end_ms - start_ms) // columns)
+    width_ms = _divide_rounding_up(end_ms - start_ms, columns)
     return Period(start_ms * US_PER_MS, width_ms * US_PER_MS, columns)
+
+
+def _divide_rounding_up(dividend: int, divisor: int) -> int:
+    return -(-dividend // divisor)
 
 
 # ------------------------------------------------------------------------ histogram
@@ -87,13 +90,17 @@ def read_histogram(reader: Reader, run_filter: Filter, columns: int, dialect: Di
         return _histogram_of_reason(reader, run_filter, period, dialect, now)
     # `_count` applies the workflow and status itself. It also leaves out children and continued failures, so a filter
     # that merely excludes those needs no condition.
-    unindexed_filter = replace(run_filter, workflow=None, workflows=None, status=())
     unindexed_filter = replace(
-        unindexed_filter, children=run_filter.children or None, continued=run_filter.continued or None
+        run_filter,
+        workflow=None,
+        workflows=None,
+        status=(),
+        children=run_filter.children or None,
+        continued=run_filter.continued or None,
     )
     where, values = _conditions_without_period(unindexed_filter, dialect)
     # This count needs only the index. If there are further conditions, it says how many rows they would have to read.
-    counts = _count(reader, period, run_filter, [], [])
+    counts = _count(reader, period, run_filter, where=[], values=[])
     if where:
         period = _readable_period(period, counts)
         counts = _count(reader, period, run_filter, where, values)
@@ -123,14 +130,14 @@ def _count(
     column, workflow and status separately, because the runs of one combination are adjacent in an index.
     """
     statuses = tuple(status.value for status in run_filter.status or RunStatus)
-    selection_sql, selection_values = f"status IN ({', '.join('?' * len(statuses))})", statuses
+    selection_sql = one_of("status", statuses)
+    selection_values = list(statuses)
     if run_filter.workflow is not None:
-        selection_sql, selection_values = f"{selection_sql} AND workflow = ?", (*statuses, run_filter.workflow)
+        selection_sql += " AND workflow = ?"
+        selection_values.append(run_filter.workflow)
     if run_filter.workflows is not None:
-        selection_sql, selection_values = (
-            f"{selection_sql} AND {one_of('workflow', run_filter.workflows)}",
-            (*selection_values, *run_filter.workflows),
-        )
+        selection_sql += f" AND {one_of('workflow', run_filter.workflows)}"
+        selection_values += run_filter.workflows
     # Only fixed text is joined here; the caller's values are bound.
     count_sql = " AND ".join(
         (
@@ -266,7 +273,8 @@ def read_failures(reader: Reader, run_filter: Filter, columns: int, dialect: Dia
     )
     start = period.start
     rows = list(map(_FailedRun._make, reader.rows_for_display(sql, (start, period.end, *values))))
-    if len(rows) > limits.FAILURES:  # `start` is a whole millisecond, so drop all runs in that of the extra row
+    if len(rows) > limits.FAILURES:
+        # Older runs were not read. `start` must be a whole millisecond, so it becomes the first after the oldest row.
         start = (rows[-1].ended_at // US_PER_MS + 1) * US_PER_MS
         rows = [row for row in rows if row.ended_at >= start]
     group_by_reason: dict[str, _FailureGroup] = {}

@@ -49,22 +49,10 @@ def inboxes_for(query: Query, filter: RequestFilter, now: int) -> list[Inbox]:
     For a filter with a person, these are the inboxes of that person's names and groups, and of the absent users for
     whom the person is a deputy at `now`.
     """
-    names: Collection[str] = (_ALL,)
-    allowed_workflows: Collection[str] | None = None
-    if filter.person is not None:
-        user = resolve_user(query, filter.person)
-        people, groups = [filter.person], list[str]()
-        if user is not None:
-            absent_users = [resolve_user(query, name) for (name,) in query("covered_by", user.name, now)]
-            people += [
-                name
-                for represented_user in (user, *absent_users)
-                if represented_user is not None
-                for name in names_of(query, represented_user)
-            ]
-            groups = [GROUP + group_key(group) for group in user.groups]
-            allowed_workflows = () if user.disabled else user.workflows
-        names = _indexed_names(query, {_without_spaces(key) for key in (*map(name_key, people), *groups)})
+    if filter.person is None:
+        names, allowed_workflows = [_ALL], None
+    else:
+        names, allowed_workflows = _names_and_workflows_of(query, filter.person, now)
     return [
         Inbox(name, workflow, kind)
         for kind in (_KINDS if filter.kind is None else (filter.kind,))
@@ -72,6 +60,23 @@ def inboxes_for(query: Query, filter: RequestFilter, now: int) -> list[Inbox]:
         for workflow in _intersect_workflows(filter.workflows, None if kind == "attention" else allowed_workflows)
         for name in names
     ]
+
+
+def _names_and_workflows_of(query: Query, person: str, now: int) -> tuple[list[str], Collection[str] | None]:
+    """Return the names under which the index lists a person's requests, and the person's workflows; None for all."""
+    people = [person]
+    groups: list[str] = []
+    allowed_workflows: Collection[str] | None = None
+    user = resolve_user(query, person)
+    if user is not None:
+        absent_users = [resolve_user(query, name) for (name,) in query("covered_by", user.name, now)]
+        for represented_user in (user, *absent_users):
+            if represented_user is not None:
+                people += names_of(query, represented_user)
+        groups = [GROUP + group_key(group) for group in user.groups]
+        allowed_workflows = () if user.disabled else user.workflows
+    name_keys = {_without_spaces(key) for key in (*map(name_key, people), *groups)}
+    return _indexed_names(query, name_keys), allowed_workflows
 
 
 def _intersect_workflows(requested: Collection[str] | None, allowed: Collection[str] | None) -> Collection[str]:

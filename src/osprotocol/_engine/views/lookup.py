@@ -75,7 +75,7 @@ def find_request(reader: Reader, request_id: str) -> Request:
         if len(matches) > 1:
             raise AmbiguousRunIdError(request_id, matches)
         rows = reader.rows_for_display("request_with_run", matches) if matches else []
-    for *columns, run_id, workflow in rows:
+    for *columns, run_id, workflow in rows:  # there is at most one
         if workflow is not None:  # it is None if the request's run no longer exists
             request = RequestState._make(columns)
             # The caller may act on the outcome, so a failover must not be able to undo it.

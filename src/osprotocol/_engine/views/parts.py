@@ -4,8 +4,8 @@ A *part* is a piece of live output that a step sends while it executes, such as 
 stored outside the journal, and deleted soon after their try ends. `RunFollower` is the loop that reads, yields and
 waits, which `stream.py` shares. `PartsReader` uses it to return the parts of the tries in progress.
 
-Parts are numbered within their run, starting at ``epoch * NUMBERS`` for each claim, so a part's number also says under
-which claim it was sent.
+Parts are numbered within their run, starting at ``epoch * NUMBERS_PER_CLAIM`` for each claim, so a part's number also
+says under which claim it was sent.
 """
 
 from __future__ import annotations
@@ -39,11 +39,10 @@ _MAX_POLL_S = 0.2
 def parts_in(data: str, fully: bool | None) -> list[Any]:
     """Decode a stored JSON list of parts. If `fully` is true, mask what each part's type metadata declares secret."""
     parts: list[Any] = decode(data)
-    return (
-        list(map(mask_declared_secrets, parts, map(secrets_schema_of, split_json(data))))
-        if fully and contains_metadata(data)
-        else parts
-    )
+    if not fully or not contains_metadata(data):
+        return parts
+    schemas = map(secrets_schema_of, split_json(data))
+    return list(map(mask_declared_secrets, parts, schemas))
 
 
 class RunFollower(ABC, Generic[T]):
@@ -165,14 +164,17 @@ class PartsReader(RunFollower[Part]):
 
     def __init__(self, run: RunState, *, fully: bool = False) -> None:
         super().__init__(run)
-        self._last_number, self._fully = 0, fully
+        self._last_number = 0
+        self._fully = fully
         self._initial_end_by_position: dict[str, int] | None = None
         self._open_try_by_position: dict[str, _OpenTry] = {}
 
     def read(self, reader: Reader) -> list[Part]:
+        """Return the next parts, and set `has_more` and `is_over`. `RunFollower.follow` calls this hook."""
         state = self.load(reader, ("parts_of_run", (self.key, self._last_number, _ROWS_AT_ONCE)))
         # The first number of the current claim, or of the next claim if no worker owns the run.
-        first_live_number = (state.epoch + (state.owner is None)) * NUMBERS_PER_CLAIM
+        live_epoch = state.epoch + 1 if state.owner is None else state.epoch
+        first_live_number = live_epoch * NUMBERS_PER_CLAIM
         is_rewound = self._last_number >= (state.epoch + 1) * NUMBERS_PER_CLAIM  # a failover has lost the claim
         if self._initial_end_by_position is None or is_rewound:
             self._initial_end_by_position = dict(reader.rows("ended_parts", (self.key,)))
@@ -206,7 +208,7 @@ class PartsReader(RunFollower[Part]):
         """
         assert self._initial_end_by_position is not None
         values = [] if data is None else parts_in(data, self._fully)
-        self._last_number = number + max(len(values) - 1, 0)
+        self._last_number = number + max(len(values) - 1, 0)  # a marker takes one number
         if number <= self._initial_end_by_position.get(position, 0) or data == "[]":
             return []
         parts: list[Part] = []
@@ -214,12 +216,10 @@ class PartsReader(RunFollower[Part]):
         if position in self._open_try_by_position:
             last, sent = self._open_try_by_position[position]
             # The open try ends with its end marker, or with a row of another try or claim.
-            if (
-                data is None
-                or last.attempt != attempt
-                or last.number // NUMBERS_PER_CLAIM != number // NUMBERS_PER_CLAIM
-            ):
-                parts, sent = [self._end_try(position)], 0
+            is_same_claim = last.number // NUMBERS_PER_CLAIM == number // NUMBERS_PER_CLAIM
+            if data is None or last.attempt != attempt or not is_same_claim:
+                parts.append(self._end_try(position))
+                sent = 0
         missed = sent_before - sent
         for part_number, value in enumerate(values, number):
             parts.append(Part(number=part_number, step=step, key=position, attempt=attempt, data=value, missed=missed))

@@ -1,7 +1,7 @@
 """Reads which queues and workflows are paused, and which workers a pause concerns.
 
 A pause of a queue or workflow is a stored setting that changes no run, so it only works if the workers obey it. Workers
-of the first releases, whose format is `FIRST_FORMAT`, do not know the setting. Each pause is therefore returned with a
+whose format is `FIRST_FORMAT` do not know the setting. Each pause is therefore returned with a
 warning for every such worker that may execute the paused runs.
 """
 
@@ -60,8 +60,7 @@ def workers_of(reader: Reader, kind: PauseKind, name: str) -> list[Peer]:
     peers = [peer for peer in map(Peer._make, reader.rows_for_display("living_workers")) if peer.stopped_at is None]
     if kind == "workflow":
         return [peer for peer in peers if _has_workflow(peer, name)]
-    # Workers of the first releases do not store queues, so the rows of other workers must say which workflows are in
-    # this queue.
+    # Workers in `FIRST_FORMAT` store no queues, so the rows of other workers must say which workflows this queue has.
     workflows_in_queue = {
         workflow
         for peer in peers
@@ -71,9 +70,12 @@ def workers_of(reader: Reader, kind: PauseKind, name: str) -> list[Peer]:
 
     def is_concerned(peer: Peer) -> bool:
         _, served = definitions_in(peer.workflows, peer.accepts)
-        # A recent worker without a list of queues is the worker of a test, which serves all queues.
-        has_queue = name in queues_in(peer.queues, peer.accepts) or (peer.queues is None and peer.format > FIRST_FORMAT)
-        return has_queue or any(
+        if name in queues_in(peer.queues, peer.accepts):
+            return True
+        # A newer worker without a list of queues is the worker of a test, which serves all queues.
+        if peer.queues is None and peer.format > FIRST_FORMAT:
+            return True
+        return any(
             definition.queue == name or workflow in workflows_in_queue for workflow, definition in served.items()
         )
 
@@ -83,7 +85,7 @@ def workers_of(reader: Reader, kind: PauseKind, name: str) -> list[Peer]:
 def _has_workflow(peer: Peer, name: str) -> bool:
     """Return whether a worker may execute a workflow.
 
-    A recent worker may execute any workflow that it has imported, because a start can choose one of its queues.
+    Above `FIRST_FORMAT`, that is any workflow that it has imported, because a start can choose one of its queues.
     """
     _, served = definitions_in(peer.workflows, peer.accepts)
     return name in served or (peer.format > FIRST_FORMAT and name in imported_definitions_in(peer.accepts))

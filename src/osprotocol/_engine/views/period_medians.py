@@ -46,19 +46,30 @@ def median_duration(reader: Reader, histogram: Histogram, workflows: Collection[
     run_count = count_runs_in(histogram)
     if not run_count:
         return None
-    # Sample the runs whose `ended_at` is a multiple of the stride. That spreads the sample evenly over the period, and
-    # the index can test it before any row is read. A clock may tick in whole milliseconds, so the stride must share no
-    # factor with 1,000: it is odd and not a multiple of 5.
-    stride = 1 if run_count <= SAMPLED_RUNS else (run_count // SAMPLED_RUNS) | 1
-    if stride % 5 == 0:
-        stride += 2
+    stride = _stride_for(run_count)
     durations = _sample_durations(reader, histogram, workflows, stride)
     if not durations and stride > 1:  # all runs ended at a few instants, as after a bulk action
         durations = _sample_durations(reader, histogram, workflows, 1)
     median = median_ms(durations)
-    return (
-        None if median is None else Median(median, is_estimate=run_count > SAMPLED_RUNS and len(durations) < run_count)
-    )
+    if median is None:
+        return None
+    return Median(median, is_estimate=run_count > SAMPLED_RUNS and len(durations) < run_count)
+
+
+def _stride_for(run_count: int) -> int:
+    """Return a number such that about `SAMPLED_RUNS` of the runs have an `ended_at` that is a multiple of it.
+
+    That spreads the sample evenly over the period, and the index can test it before any row is read.
+    """
+    if run_count <= SAMPLED_RUNS:
+        return 1
+    # A clock may tick in whole milliseconds, so the stride must share no factor with 1,000.
+    stride = run_count // SAMPLED_RUNS
+    if stride % 2 == 0:
+        stride += 1
+    if stride % 5 == 0:
+        stride += 2
+    return stride
 
 
 def _sample_durations(
@@ -66,7 +77,7 @@ def _sample_durations(
 ) -> list[int]:
     """Return the durations in microseconds of the histogram's runs whose `ended_at` is a multiple of `stride`."""
     workflow_condition = "1 = 1" if workflows is None else one_of("workflow", workflows)
-    # Only fixed text is joined here; the caller's values are bound.
+    # Only fixed text is joined here; the caller's values are bound. Dividing and multiplying tests for a multiple.
     sql = f"""
 SELECT ended_at - started_at FROM runs
 WHERE workflow IN (SELECT workflow FROM ended_runs WHERE {workflow_condition})
@@ -104,7 +115,10 @@ def answers_since(reader: Reader, since: int) -> AnswerTimes:
         if closed_at >= since:
             waits_us_by_workflow.setdefault(workflow, []).append(closed_at - opened_at)
     # If even the oldest row was answered within the period, the limit has probably cut off further answers.
-    is_cut_off = len(rows) == SAMPLED_REQUESTS and rows[-1][-1] >= since
+    is_cut_off = False
+    if len(rows) == SAMPLED_REQUESTS:
+        *_, oldest_closed_at = rows[-1]
+        is_cut_off = oldest_closed_at >= since
     return AnswerTimes(waits_us_by_workflow, is_cut_off)
 
 
@@ -129,7 +143,7 @@ def figures_beside(reader: Reader, histogram: Histogram, workflows: Collection[s
         lambda: answers_since(reader, from_datetime(histogram.columns[0].start)),
         lambda: reader.rows("count_runs"),
     ]
-    # `map` lets the three reads share one round trip.
+    # `read_all` lets the three reads share one round trip.
     duration, answers, counts = reader.read_all(lambda read: read(), reads)
     in_progress = sum(
         runs

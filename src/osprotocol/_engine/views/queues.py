@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cache
@@ -159,6 +159,12 @@ def _ended_workflow_queries(workflows: Collection[str] | None) -> list[Need]:
     return [("ended_workflow", (name,)) for name in workflows]
 
 
+def _selected_by(peer: Peer) -> Collection[str]:
+    """Return the workflows that a worker has selected, without those that it executes only as children."""
+    selected, _ = definitions_in(peer.workflows, peer.accepts)
+    return selected
+
+
 class _QueueHealthReader:
     """Collects the lanes for one call of `read_queues`.
 
@@ -175,7 +181,9 @@ class _QueueHealthReader:
         self, reader: Reader, now: int, is_alive: Callable[[int], bool], workflows: Collection[str] | None
     ) -> None:
         self._wanted_workflows = workflows
-        self._reader, self._now, self._load = reader, now, cache(reader.load)
+        self._reader = reader
+        self._now = now
+        self._load = cache(reader.load)
         self._peers = list(map(Peer._make, reader.rows_for_display("living_workers")))
         self._died_at_by_worker = {peer.key: peer.seen_at for peer in self._peers if not is_alive(peer.key)}
         self._live_peers = [peer for peer in self._peers if peer.key not in self._died_at_by_worker]
@@ -203,7 +211,9 @@ class _QueueHealthReader:
         return lane
 
     def read(self) -> list[QueueHealth]:
-        reader, pauses = self._reader, read_pauses(self._reader)
+        """Fill the lanes from each source in turn, and return their health. Call this once."""
+        reader = self._reader
+        pauses = read_pauses(reader)
         # This comes first, because it may learn a workflow's declared queue from the labels of a run.
         self._add_unfinished()
         self._add_schedules()
@@ -212,11 +222,10 @@ class _QueueHealthReader:
             for need in _ended_workflow_queries(self._wanted_workflows)
             for (workflow,) in reader.rows_for_display(*need)
         ]
-        for run in sample_ended_runs(reader, workflows, self._now, 1):
+        for run in sample_ended_runs(reader, workflows, self._now, hours=1):
             self._lane(run.workflow, run.queue).ended.append(run)
         for peer in self._peers:
-            selected, _ = definitions_in(peer.workflows, peer.accepts)
-            workflows += self._wanted_in(selected)
+            workflows += self._wanted_in(_selected_by(peer))
         # A workflow with ended runs or with a worker is listed even if it has nothing to do.
         for workflow in workflows:
             self._lane(workflow)
@@ -235,7 +244,9 @@ class _QueueHealthReader:
         """Give each pause a lane. A paused queue without workflows gets a lane with an empty workflow name."""
         for name in (pause.name for pause in pauses if pause.kind == "workflow"):
             self._lane(name)
-        for queue in {pause.name for pause in pauses if pause.kind == "queue"} - {queue for _, queue in self._lanes}:
+        paused_queues = {pause.name for pause in pauses if pause.kind == "queue"}
+        queues_with_lanes = {queue for _, queue in self._lanes}
+        for queue in paused_queues - queues_with_lanes:
             self._lane("", queue)
 
     def _add_unfinished(self) -> None:
@@ -273,7 +284,8 @@ class _QueueHealthReader:
     def _add_retries_and_attention(self, *, has_retries: bool) -> None:
         """Add the runs that are retrying, and the open attention requests, to their lanes."""
         read_rows = self._reader.rows_for_display
-        for workflow, queue, key, paused_us, retrying_json in read_rows("retrying_runs") if has_retries else ():
+        retrying_rows = read_rows("retrying_runs") if has_retries else []
+        for workflow, queue, key, paused_us, retrying_json in retrying_rows:
             if match := _RETRY_TIMES.match(retrying_json):
                 since, failed_at, until = map(int, match.groups())
                 self._lane(workflow, queue).retries.append(_RetryingRun(failed_at, key, since, until + paused_us))
@@ -297,13 +309,6 @@ class _QueueHealthReader:
     def _health_of(self, workflow: str, queue: str, pauses: list[PauseInfo]) -> QueueHealth:
         """Return the wire form of a lane."""
         lane, now = self._lanes[workflow, queue], self._now
-        is_declared = queue == self._declared_queue_by_workflow.get(workflow, DEFAULT_QUEUE)
-        workers = (
-            peer
-            for peer in self._live_peers
-            if (is_declared and workflow in definitions_in(peer.workflows, peer.accepts)[0])
-            or (lane.is_chosen and peer.serves(workflow, queue))
-        )
         return QueueHealth(
             workflow=workflow,
             queue=queue,
@@ -316,7 +321,7 @@ class _QueueHealthReader:
             retrying=self._summarize_retries(lane.retries),
             stopped=self._summarize_attention(lane.attention) if lane.attention else None,
             pauses=tuple(pause for pause in pauses if pause.name == (queue if pause.kind == "queue" else workflow)),
-            workers=tuple(peer.id for peer in workers if peer.takes_runs(now)),
+            workers=tuple(peer.id for peer in self._workers_of(workflow, queue) if peer.takes_runs(now)),
             unserved=lane.unserved,
             is_queue_unserved=lane.is_queue_unserved,
             completed_last_hour=weighted_count(lane.ended, "completed"),
@@ -324,16 +329,24 @@ class _QueueHealthReader:
             median_ms=median_ms(run.duration_us for run in lane.ended if run.status == "completed"),
         )
 
+    def _workers_of(self, workflow: str, queue: str) -> Iterator[Peer]:
+        """Yield the live workers that execute the runs of a lane."""
+        is_declared = queue == self._declared_queue_by_workflow.get(workflow, DEFAULT_QUEUE)
+        is_chosen = self._lanes[workflow, queue].is_chosen
+        for peer in self._live_peers:
+            if (is_declared and workflow in _selected_by(peer)) or (is_chosen and peer.serves(workflow, queue)):
+                yield peer
+
     def _summarize_retries(self, retries: list[_RetryingRun]) -> Retries | None:
         """Summarize a lane's retrying runs, with the latest failure as an example; None if no failure can be read."""
         for newest in sorted(retries, reverse=True):
             with suppress(CorruptDatabaseError):  # fall back to the next most recent failure
                 if (run := self._load(newest.key)) and (last_failure := retrying_of(run)):
+                    durations_us = (min(self._now, retry.next_at) - retry.since for retry in retries)
                     return Retries(
                         runs=len(retries),
                         since=to_datetime(min(retry.since for retry in retries)),
-                        longest_ms=max(0, *(min(self._now, retry.next_at) - retry.since for retry in retries))
-                        // US_PER_MS,
+                        longest_ms=max(0, *durations_us) // US_PER_MS,
                         next_at=to_datetime(min(retry.next_at for retry in retries)),
                         run_id=run.id,
                         last=last_failure,
@@ -345,6 +358,5 @@ class _QueueHealthReader:
         since, newest_id = min(attention).opened_at, max(attention).id
         [request] = map(RequestState._make, self._reader.rows_for_display("request_by_id", (newest_id,)))
         run_count = len({opened.run for opened in attention})
-        return Stopped(
-            runs=run_count, since=to_datetime(since), run_id=newest_id.rpartition("-")[0], reason=request.prompt
-        )
+        run_id, _, _ = newest_id.rpartition("-")  # a request's id is its run's id, a hyphen and a number
+        return Stopped(runs=run_count, since=to_datetime(since), run_id=run_id, reason=request.prompt)

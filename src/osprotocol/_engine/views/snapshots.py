@@ -42,6 +42,8 @@ _MAX_COUNTED_AHEAD = 1_000
 class StoredUpdate(Update):
     """The embedded engine's `Update`: the new state of a run, and the events that led to it.
 
+    `Update` in `osprotocol.engine` documents the other attributes, and the methods that have no docstring here.
+
     Attributes:
         state: the run's stored state after the change.
         records: the events of the change as they are stored; `events` returns their wire form.
@@ -53,7 +55,8 @@ class StoredUpdate(Update):
 
     def __init__(self, reader: Reader, state: RunState, events: Sequence[Event] = (), reply: Any = None) -> None:
         self._reader, self.state, self.records = reader, state, events
-        self.run_id, self.status, self.event, self.reply = state.id, state.status, state.event, reply
+        self.run_id, self.status, self.event = state.id, state.status, state.event
+        self.reply = reply
         self.result = None
         self.is_damaged = self.may_rewind = False
         self._cached_snapshot: RunSnapshot | None = None
@@ -123,7 +126,8 @@ def with_whole_value(reader: Reader, holder: Holder) -> Holder:
     """
     assert holder.large is not None, "only for holders of a large value"
     try:
-        return with_value(holder, decode(data := reader.large_value(holder.large.digest)))._with_annex_of(data)
+        data = reader.large_value(holder.large.digest)
+        return with_value(holder, decode(data))._with_annex_of(data)  # keeps the value's type metadata
     except CorruptDatabaseError as damage:
         return with_damage(holder, damage)
 
@@ -199,7 +203,11 @@ def _why_stuck(reader: Reader, state: RunState) -> str | None:
         if not admission.is_queued(state) or hold_reason_of(state):
             return None
         return describe_queue_pause(reader, state) or describe_held_slots(reader, state)
-    # The run is ready, so the remaining causes are reasons why no worker claims it.
+    return _why_unclaimed(reader, state)
+
+
+def _why_unclaimed(reader: Reader, state: RunState) -> str | None:
+    """Explain why no worker will claim a run that is ready; None if a worker may."""
     if pause := describe_queue_pause(reader, state):
         return pause
     if has_worker(reader, state):
@@ -210,7 +218,8 @@ def _why_stuck(reader: Reader, state: RunState) -> str | None:
             f"the running workers of workflow {state.workflow!r} are too old for this run, which has records of a "
             f"newer osprotocol; upgrade one of them"
         )
-    name, queue = state.workflow, unserved_queue(reader, state)
+    name = state.workflow
+    queue = unserved_queue(reader, state)
     if queue is not None:
         return describe_unserved(queue, name)
     return (

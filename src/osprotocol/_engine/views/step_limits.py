@@ -86,7 +86,8 @@ def describe_abandoned_threads(reader: Reader, waits: Sequence[LimitWait]) -> st
         # The query finds a slot whose step may still be executing normally, and which will therefore become free.
         if not limit.is_full or reader.rows_for_display("step_slot_in_use", (wait.queue_name,)):
             continue
-        for *_, worker_key in reader.rows_for_display("step_slot_holders", (wait.queue_name,))[:1]:
+        if holders := reader.rows_for_display("step_slot_holders", (wait.queue_name,)):
+            *_, worker_key = holders[0]
             worker_name = scalar(reader.rows_for_display("worker_name", (worker_key,)))
             return (
                 f"steps that were given up hold all slots of limit {limit.name!r}, because their threads still "

@@ -4,6 +4,9 @@ Each operation becomes one `StepRecord`, whose `key` is the operation's position
 has its own reader. An *undo* is a step that a saga executes to roll back an earlier one. A retry or fork *sets aside*
 the records that it executes again or may reuse. The journal may not yet have the steps that are executing, so the
 engine adds those of its own process with `StepRecords.add_running`.
+
+`step_pages.py` builds the same records from a selection of the events. If `StepRecords.read` learns a type of event
+that affects other positions than its own, that selection must include it.
 """
 
 from __future__ import annotations
@@ -184,18 +187,7 @@ class StepRecords:
         previous = self.records.get(position)
         if previous is not None and previous.kind in ("step", "undo") and event.type == "request.opened":
             return  # this is an attention request about the step's unknown outcome, not an operation of its own
-        attempts = previous.attempts if previous is not None else 1
-        arguments = decode_or(event.value, dict, {}).get("arguments") if event.type in _FAILURES else None
-        record = StepRecord(
-            key=position,
-            kind=previous.kind if previous is not None else self._kind_at(position, event.type.partition(".")[0]),
-            name=event.name or "",
-            title=event.title,
-            status="running",
-            attempts=attempts + 1 if event.type == "step.retrying" else attempts,
-            started_at=previous.started_at if previous is not None else to_datetime(event.started_at or event.at),
-            arguments=previous.arguments if arguments is None and previous is not None else arguments,
-        )
+        record = self._running_record(position, event, previous)
         if event.type == "step.started":
             self._executing.add(position)
         self.records[position] = record
@@ -207,6 +199,30 @@ class StepRecords:
                 error = ErrorInfo(type=type(damage).__name__, message=str(damage))
                 ended_fields = {"status": "completed", "ended_at": readable_datetime(event.at), "error": error}
                 self.records[position] = record.model_copy(update=ended_fields)
+
+    def _running_record(self, position: str, event: Event, previous: StepRecord | None) -> StepRecord:
+        """Return an operation's record after an event, without any outcome. `previous` is its record so far."""
+        arguments = decode_or(event.value, dict, {}).get("arguments") if event.type in _FAILURES else None
+        if previous is None:
+            kind = self._kind_at(position, event.type.partition(".")[0])  # "sleep" for "sleep.started"
+            attempts = 1
+            started_at: datetime | None = to_datetime(event.started_at or event.at)
+        else:
+            kind = previous.kind
+            attempts = previous.attempts
+            started_at = previous.started_at
+            if arguments is None:
+                arguments = previous.arguments
+        return StepRecord(
+            key=position,
+            kind=kind,
+            name=event.name or "",
+            title=event.title,
+            status="running",
+            attempts=attempts + 1 if event.type == "step.retrying" else attempts,
+            started_at=started_at,
+            arguments=arguments,
+        )
 
 
 def _skipped_undo_record(undo: Undo, event: Event) -> StepRecord:
@@ -227,30 +243,37 @@ def _skipped_undo_record(undo: Undo, event: Event) -> StepRecord:
 def _with_outcome(record: StepRecord, event: Event) -> StepRecord:
     """Return a copy of a record with the result or error in the event that ended the operation."""
     data, large = preview(event.value)
-    has_failed = event.type == "step.failed" or (event.type == "child.completed" and data["status"] != "completed")
-    error = None
-    if has_failed:
-        error_fields = (
-            data if event.type == "step.failed" else (data.get("error") or {"type": "", "message": data["status"]})
-        )
-        error = ErrorInfo(
-            type=error_fields["type"],
-            message=error_fields["message"],
-            code=error_fields.get("code"),
-            details=item_details(items_in(data.get("details"))),
-            traceback=error_fields.get("traceback"),
-        )
-    attempts = data.get("attempts", record.attempts) if event.type == "step.failed" else record.attempts
-    return record.model_copy(
-        update={
-            "status": "failed" if has_failed else "completed",
-            "ended_at": to_datetime(event.at),
-            "result": None if has_failed else (data.get("result") if event.type == "child.completed" else data),
-            "large": large,
-            "error": error,
-            "attempts": attempts,
-        }
-    )._with_annex_of(event.value)
+    result = error = None
+    attempts = record.attempts
+    if event.type == "step.failed":
+        error = _error_info(data, data)
+        attempts = data.get("attempts", attempts)
+    elif event.type != "child.completed":
+        result = data
+    elif data["status"] == "completed":
+        result = data.get("result")
+    else:
+        error = _error_info(data.get("error") or {"type": "", "message": data["status"]}, data)
+    ended_fields = {
+        "status": "completed" if error is None else "failed",
+        "ended_at": to_datetime(event.at),
+        "result": result,
+        "large": large,
+        "error": error,
+        "attempts": attempts,
+    }
+    return record.model_copy(update=ended_fields)._with_annex_of(event.value)  # keeps the value's type metadata
+
+
+def _error_info(error_fields: dict[str, Any], event_data: dict[str, Any]) -> ErrorInfo:
+    """Return the error of a step or child run. Its details are in the event's data, even if its fields are nested."""
+    return ErrorInfo(
+        type=error_fields["type"],
+        message=error_fields["message"],
+        code=error_fields.get("code"),
+        details=item_details(items_in(event_data.get("details"))),
+        traceback=error_fields.get("traceback"),
+    )
 
 
 def with_checkpoints(records: Iterable[StepRecord], checkpoints: Iterable[ShownCheckpoint]) -> list[StepRecord]:

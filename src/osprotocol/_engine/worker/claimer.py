@@ -11,9 +11,13 @@ A claim needs three things:
 - *Room*: a thread or process for the run's steps, if those are scarce. See `Capacity`.
 - *Credit*: the worker's share of the runs that other workers could also execute. See `FairShare`.
 
-A *crash suspect* is a run that was executing when a worker died; `CrashSuspects` restarts those gradually. Methods that
-take a transaction may run on the writer's thread, and may be repeated if the commit is retried. So `free_slots` and the
-credit change only after the commit, in `on_started`, and until then a transaction subtracts its own claims.
+A *crash suspect* is a run that was executing when a worker died; `CrashSuspects` restarts those gradually. A *hold*
+is a reason not to claim a ready run, such as a pause (`_lifecycle/holds.py`). `FairShare.costs` has the price in credit
+of each workflow or queue that other workers share, so it is empty if this worker shares no work.
+
+Methods that take a transaction may run on the writer's thread, and may be repeated if the commit is retried. So
+`free_slots` and the credit change only after the commit, in `on_started`, and until then a transaction subtracts its
+own claims.
 """
 
 from __future__ import annotations
@@ -52,6 +56,7 @@ from osprotocol.errors import FencedError
 from osprotocol.workflow import Workflow, known_workflows
 
 _RETRY_S = 0.2
+"""How long to wait before repeating a search that has failed."""
 _MIN_SERVER_BATCH = 50
 """On a database server, the limit on the runs of one search is at least this. Smaller batches are not worth a commit of
 their own."""
@@ -296,8 +301,8 @@ class Claimer:
 
         The processes that start runs then get the lock, and this worker makes fewer and larger commits.
         """
-        is_stream = self._last_claim_count > 1
-        if is_stream and self._store.is_contended:
+        are_starts_arriving_quickly = self._last_claim_count > 1
+        if are_starts_arriving_quickly and self._store.is_contended:
             self._writer.back_off()
             self.may_have_backlog = True  # The search that follows also reads what was committed in the meantime.
 

@@ -62,10 +62,9 @@ def serve(requests: int, events: int) -> None:
     readable.register(requests, select.POLLIN)
     # The worker also uses the request socket for the exception that stops a call. A signal handler reads that, so it
     # gets a second reader, which does not wait for data.
-    reader, executor = (
-        MessageReader(requests),
-        _CallExecutor(EventSender(events), MessageReader(requests, lambda: bool(readable.poll(0)))),
-    )
+    reader = MessageReader(requests)
+    errors = MessageReader(requests, wait=lambda: bool(readable.poll(0)))
+    executor = _CallExecutor(EventSender(events), errors)
     current.engine_for_start = executor.open_engine
     while True:
         try:
@@ -98,7 +97,7 @@ class _CallExecutor:
     """
 
     def __init__(self, events: EventSender, errors: MessageReader) -> None:
-        self._soft_limit = StepInterrupter(errors, events)
+        self._interrupter = StepInterrupter(errors, events)
         self._client_task: asyncio.Task[Client] | None = None
         self._events = events
         self._log_forwarder = LogForwarder(events)
@@ -127,7 +126,7 @@ class _CallExecutor:
             variables.run(running.set, step)
             if request.span is not None and (tracer := current_tracer()) is not None:
                 variables.run(tracer.enter, *request.span)
-            with django_connections.closing_connections(), self._soft_limit.armed(step):
+            with django_connections.closing_connections(), self._interrupter.armed(step):
                 self._events.send("began", request.number)
                 outcome = "returned", *variables.run(self._call, definition, call)
         except BaseException as error:  # noqa: BLE001 - the user's code may raise anything
@@ -172,7 +171,8 @@ class _CallExecutor:
         self._apply_environment(request.environment)
         django = None if self._has_django else request.environment.django
         has_new_imports = django is not None or not self._imported.issuperset(request.modules)
-        self._has_connected, current.before_connect = False, self._reject_connect
+        self._has_connected = False
+        current.before_connect = self._reject_connect
         try:
             with self._log_forwarder.importing(request.environment) if has_new_imports else nullcontext():
                 if django is not None:
@@ -230,11 +230,12 @@ class _CallExecutor:
                 # All calls share one loop, as in the worker, because a global client may be bound to it.
                 self._loop = self._loop or asyncio.new_event_loop()
                 awaited = django_connections.await_and_close_connections(contextvars.copy_context(), value)
-                self._soft_limit.task = self._loop.create_task(awaited)
-                value = self._loop.run_until_complete(self._soft_limit.task)
-            hooks.result, value = value, definition.result.drain(value)
+                self._interrupter.task = self._loop.create_task(awaited)
+                value = self._loop.run_until_complete(self._interrupter.task)
+            drained = definition.result.drain(value)  # a generator executes here, so still inside the hooks
+            hooks.result = value
         losses: list[Loss] = []
-        data, _ = definition.result.dump(value, lambda _, new_losses: losses.extend(new_losses))
+        data, _ = definition.result.dump(drained, lambda _, new_losses: losses.extend(new_losses))
         return data, losses
 
 

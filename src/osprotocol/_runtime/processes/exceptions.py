@@ -67,20 +67,17 @@ class _LenientPickler(pickle.Pickler):
         self._is_plain = is_plain
 
     def reducer_override(self, obj: Any) -> Any:
+        """Return the *reduction* of an object, which says how to rebuild it; `NotImplemented` to pickle it as usual.
+
+        `pickle.Pickler` calls this hook for each object that is not plain data.
+        """
         # These rebuild the other objects, so they must be pickled in the standard way.
         if any(obj is rebuilder for rebuilder in (Placeholder, _exception_class, _new_exception, _fill_exception)):
             return NotImplemented
         if isinstance(obj, BaseException):
             return self._reduce_exception(obj)
         if isinstance(obj, type) and issubclass(obj, BaseException):
-            bases = tuple(base for base in obj.__bases__ if issubclass(base, BaseException))
-            code = vars(obj).get("code")
-            class_description = obj.__module__, obj.__qualname__, bases, code if isinstance(code, str) else None
-            return (
-                NotImplemented
-                if obj.__module__ == "builtins" and is_member(obj)
-                else (_exception_class, class_description)
-            )
+            return _reduce_exception_class(obj)
         if self._is_plain or isinstance(getattr(type(obj), "__del__", None), FunctionType):
             # An object with a finalizer is never copied, because the copy would release what the original holds, such
             # as a temporary file.
@@ -99,19 +96,27 @@ class _LenientPickler(pickle.Pickler):
 
         The attributes and causes are restored in that second stage, so they may refer back to the exception.
         """
-        cls, links = type(error), {name: getattr(error, name) for name in _CHAIN_ATTRIBUTES}
+        links = {name: getattr(error, name) for name in _CHAIN_ATTRIBUTES}
         state = error.args, dict(vars(error)), native_fields(error), links, format_safely(str, error)
+        create: Any
+        arguments: Any
         if not self._is_plain and _reduces_itself(error):
-            return *error.__reduce__()[:2], state, None, None, _fill_exception
-        args = (error.message, list(error.exceptions)) if isinstance(error, BaseExceptionGroup) else error.args
-        return (
-            _new_exception,
-            (cls, tuple(argument for argument in args if argument is not error)),
-            state,
-            None,
-            None,
-            _fill_exception,
-        )
+            create, arguments, *_ = error.__reduce__()
+        else:
+            args = (error.message, list(error.exceptions)) if isinstance(error, BaseExceptionGroup) else error.args
+            create = _new_exception
+            arguments = type(error), tuple(argument for argument in args if argument is not error)
+        list_items = dict_items = None
+        return create, arguments, state, list_items, dict_items, _fill_exception
+
+
+def _reduce_exception_class(cls: type[BaseException]) -> Any:
+    """Return the pickle reduction of an exception class, which `_exception_class` finds or else creates."""
+    if cls.__module__ == "builtins" and is_member(cls):
+        return NotImplemented
+    bases = tuple(base for base in cls.__bases__ if issubclass(base, BaseException))
+    code = vars(cls).get("code")
+    return _exception_class, (cls.__module__, cls.__qualname__, bases, code if isinstance(code, str) else None)
 
 
 def _can_pickle(obj: object) -> bool:
@@ -210,6 +215,7 @@ def _unpack(packed: Packed) -> Any:
 
 def pack_fields(fields: dict[str, Any]) -> dict[str, Any]:
     """Return the fields of a log line in a form that can always be pickled, for `unpack_fields`."""
+    # The fallback `object()` is not plain data, so it always arrives as a placeholder.
     return {name: field if type(field) in _PLAIN_TYPES else _pack(field, object()) for name, field in fields.items()}
 
 

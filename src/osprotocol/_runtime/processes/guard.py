@@ -14,6 +14,8 @@ from contextlib import suppress
 
 from osprotocol._runtime.processes.sigterm import report_sigterm
 
+_STANDARD_STREAMS = (0, 1, 2)
+
 
 def main(requests: int, events: int, lifeline: int, sigterms: int) -> None:
     """Start the guard, and execute steps until the worker closes `requests`. All arguments are file descriptors.
@@ -27,7 +29,7 @@ def main(requests: int, events: int, lifeline: int, sigterms: int) -> None:
     # Programs that a step starts must not inherit the sockets.
     for descriptor in (requests, events, lifeline, sigterms):
         os.set_inheritable(descriptor, False)
-    _start_guard(lifeline, unused=(0, 1, 2, requests, events, sigterms))
+    _start_guard(lifeline, unused=(*_STANDARD_STREAMS, requests, events, sigterms))
     report_sigterm(sigterms)
     signal.pthread_sigmask(signal.SIG_SETMASK, ())  # the worker has blocked SIGTERM until here
     faulthandler.enable(lifeline, all_threads=False)
@@ -42,9 +44,11 @@ def _start_guard(lifeline: int, unused: tuple[int, ...]) -> None:
     It is forked twice, so that a step that waits for all of its children does not wait for the guard.
     """
     if intermediate_pid := os.fork():
-        if os.waitpid(intermediate_pid, 0)[1]:
+        _, wait_status = os.waitpid(intermediate_pid, 0)
+        if wait_status != 0:
             raise OSError("cannot start the guard of a step process")
         return
+    # From here on, this is the intermediate process.
     exit_code = 1
     try:
         # The guard must survive signals that are sent to the whole group.
@@ -53,11 +57,12 @@ def _start_guard(lifeline: int, unused: tuple[int, ...]) -> None:
         for descriptor in unused:
             with suppress(OSError):
                 os.close(descriptor)
-        if not os.fork():
+        is_guard = os.fork() == 0
+        if is_guard:
             with suppress(OSError):
                 # The worker never writes, so this returns only when its end of the socket is closed.
                 os.read(lifeline, 1)
-            os.killpg(0, signal.SIGKILL)
+            os.killpg(0, signal.SIGKILL)  # 0 is the caller's own group
         exit_code = 0
     finally:
         # Neither fork may return to the caller, or run the exit handlers of the step process.

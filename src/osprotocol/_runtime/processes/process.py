@@ -94,16 +94,17 @@ class StepProcess:
         # The child's ends of the sockets are always closed after the spawn. The worker's ends are closed only if it
         # fails.
         with ExitStack() as worker_cleanup, ExitStack() as spawn_cleanup:
-            pairs = []
+            worker_ends = []
+            child_descriptors = []
             for _ in range(4):
                 worker_end, child_end = socket.socketpair()
-                pairs.append(
-                    (worker_cleanup.enter_context(worker_end), spawn_cleanup.enter_context(child_end).fileno())
-                )
+                worker_ends.append(worker_cleanup.enter_context(worker_end))
+                child_descriptors.append(spawn_cleanup.enter_context(child_end).fileno())
                 _sockets.update((worker_end, child_end))
                 worker_end.setblocking(True)  # whatever `socket.setdefaulttimeout` says
                 child_end.setblocking(True)
-            (self._requests, self._events, self._lifeline, self._sigterms), child_descriptors = zip(*pairs, strict=True)
+            # The order is that of the parameters of `guard.main`.
+            self._requests, self._events, self._lifeline, self._sigterms = worker_ends
             # The event loop writes to this socket.
             self._requests.setblocking(False)
             flags = subprocess._args_from_interpreter_flags()  # type: ignore[attr-defined]

@@ -85,14 +85,14 @@ class EventSender:
                     signal.raise_signal(signal_number)
 
     def send(self, kind: str, number: int | None, *details: Any) -> None:
-        """Send an `Event` for the request with this `number`, if there is one. A forked child sends nothing."""
+        """Send a `ProcessEvent` for the request with this `number`, if there is one. A forked child sends nothing."""
         if not self.is_forked:
             data = frame((kind, number, *details))
             with self._holding_socket():
                 write_all(self._descriptor, data)
 
     def request(self, kind: str, number: int, *details: Any) -> Any:
-        """Send an `Event`, wait for the worker's answer, and return it. If the answer is an error, raise it.
+        """Send a `ProcessEvent`, wait for the worker's answer, and return it. If the answer is an error, raise it.
 
         Raises:
             ForkedProcessError: this process is a child that a step has forked.
@@ -136,7 +136,8 @@ class ProcessStep(CurrentStep):
         self._key = request.idempotency_key
         self._run_id, self._run_labels, self._run_starters = request.run_id, request.labels, request.starters
         self._checkpoint, self._checkpoint_conflict = request.checkpoint, request.checkpoint_conflict
-        self._saves, self._exits_after_saves = 0, request.exits_after_saves
+        self._saves = 0
+        self._exits_after_saves = request.exits_after_saves
         self._cancelled = threading.Event()
         self._progress_lock = threading.RLock()
         self._unsent_progress: _Progress | None = None
@@ -200,7 +201,8 @@ class ProcessStep(CurrentStep):
             return
         # Progress is throttled, so that a tight loop does not flood the worker. A timer sends the newest value later.
         with self._progress_lock:
-            is_scheduled, self._unsent_progress = self._unsent_progress is not None, progress
+            is_scheduled = self._unsent_progress is not None
+            self._unsent_progress = progress
             if (delay_s := self._next_progress_at - monotonic_s()) <= 0:
                 self.flush_progress()
             elif not is_scheduled:
