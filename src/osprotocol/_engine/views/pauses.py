@@ -1,8 +1,8 @@
 """Reads which queues and workflows are paused, and which workers a pause concerns.
 
-A pause of a queue or workflow is a stored setting that changes no run, so it only works if the workers obey it. Workers
-whose format is `FIRST_FORMAT` do not know the setting. Each pause is therefore returned with a
-warning for every such worker that may execute the paused runs.
+A pause of a queue or workflow is a stored setting that changes no run, so it only works if the workers obey it. Old
+workers, whose format is `FIRST_FORMAT`, do not know the setting. Each pause is therefore returned with a warning for
+every such worker that may execute the paused runs. `_runtime/peers.py` describes the columns of a worker's row.
 """
 
 from __future__ import annotations

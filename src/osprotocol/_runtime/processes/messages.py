@@ -1,8 +1,8 @@
 """The messages between a worker and its step process, and how they are framed.
 
 The worker sends a `CallRequest` for each try of a step with ``process=True``, or an exception to stop the current one.
-The process sends back `ProcessEvent` tuples. Each message is a pickle, preceded by its length in eight bytes.
-Unpickling is safe because only these two processes have the sockets.
+The process sends back a `ProcessEvent` for each thing that happens. Each message is a pickle, preceded by its length in
+eight bytes. Unpickling is safe because only these two processes have the sockets.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import os
 import pickle
 import struct
 from collections.abc import Callable
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, Literal, NamedTuple, TypeAlias
 
 from osprotocol._client.current import Target
 from osprotocol._runtime.processes.django_setup import DjangoSetup
@@ -19,20 +19,36 @@ from osprotocol._runtime.processes.django_setup import DjangoSetup
 _LENGTH = struct.Struct("!Q")
 _READ_BYTES = 262_144
 
-ProcessEvent: TypeAlias = tuple[Any, ...]
-"""A message from a step process: ``(kind, request number or None, *details)``. The kinds and their details are:
+EventKind: TypeAlias = Literal[
+    "began", "returned", "raised", "record", "log", "progress", "spend", "checkpoint", "part", "wait", "callback_url"
+]
 
-- ``began``: none. The function is about to be called.
-- ``returned``: the serialized result and its losses, or none for a request with `only_loads`.
-- ``raised``: a `PackedError`.
-- ``record``: the packed fields of a `logging` record, and the packed dict that was logged or None.
-- ``log``: the packed message and the packed fields of `current_step().log`.
-- ``progress``: the current count, the total and the message.
-- ``spend``: the cost, from `parts_of`, and the number of tokens.
-- ``checkpoint``, ``part``: the JSON of a checkpoint or of streamed output.
-- ``wait``: the id of a run, and whether the step is waiting for it.
-- ``callback_url``: the packed name. Only this kind gets an answer, which is ``(url, packed error)``.
-"""
+
+class ProcessEvent(NamedTuple):
+    """A message from a step process.
+
+    `child.py` sends the first three kinds, and `reporting.py` the others. `_runtime/core/pools/session.py` handles them
+    all, so a new kind needs a case there. Events are never stored, and both processes run the same release. A *packed*
+    value comes from `exceptions.py`. The `details` of each kind are:
+
+    - ``began``: none. The function is about to be called.
+    - ``returned``: the serialized result and what serializing lost, or none for a request with `only_loads`.
+    - ``raised``: a `PackedError`.
+    - ``record``: the packed fields of a `logging` record, and the packed dict that was logged or None.
+    - ``log``: the packed message and the packed fields of `current_step().log`.
+    - ``progress``: the current count, the total and the message.
+    - ``spend``: the cost, from `parts_of` in `protocol/budget.py`, and the number of tokens.
+    - ``checkpoint``, ``part``: the JSON of a checkpoint or of streamed output.
+    - ``wait``: the id of a run, and whether the step is waiting for it.
+    - ``callback_url``: the packed name. Only this kind gets an answer, which is ``(url, packed error)``.
+
+    Attributes:
+        call_number: the `CallRequest.number` of the call that it concerns; None for a log record from outside a call.
+    """
+
+    kind: EventKind
+    call_number: int | None
+    details: tuple[Any, ...]
 
 
 class ModuleSource(NamedTuple):

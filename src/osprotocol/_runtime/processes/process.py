@@ -214,7 +214,7 @@ class StepProcess:
         try:
             answer = self._on_event(event)
         except Exception:  # noqa: BLE001 - a logging filter of the user's may raise anything
-            _log.exception("cannot handle the %r event of a step process", event[0])
+            _log.exception("cannot handle the %r event of a step process", event.kind)
             return
         if answer is not None:
             with suppress(ConnectionError):  # the next read notices its end

@@ -29,7 +29,15 @@ from osprotocol._runtime.checkpoint_checks import (
 )
 from osprotocol._runtime.processes.exceptions import pack_fields, unpack_error
 from osprotocol._runtime.processes.imports import MAIN, MAIN_ALIAS
-from osprotocol._runtime.processes.messages import CallRequest, Environment, MessageReader, frame, write_all
+from osprotocol._runtime.processes.messages import (
+    CallRequest,
+    Environment,
+    EventKind,
+    MessageReader,
+    ProcessEvent,
+    frame,
+    write_all,
+)
 from osprotocol._runtime.step_hooks import named_arguments
 from osprotocol._values.json import decode
 from osprotocol._values.serialization.untyped import dump_untyped
@@ -84,14 +92,14 @@ class EventSender:
                     self.deferred_signal = 0
                     signal.raise_signal(signal_number)
 
-    def send(self, kind: str, number: int | None, *details: Any) -> None:
+    def send(self, kind: EventKind, number: int | None, *details: Any) -> None:
         """Send a `ProcessEvent` for the request with this `number`, if there is one. A forked child sends nothing."""
         if not self.is_forked:
-            data = frame((kind, number, *details))
+            data = frame(ProcessEvent(kind, number, details))
             with self._holding_socket():
                 write_all(self._descriptor, data)
 
-    def request(self, kind: str, number: int, *details: Any) -> Any:
+    def request(self, kind: EventKind, number: int, *details: Any) -> Any:
         """Send a `ProcessEvent`, wait for the worker's answer, and return it. If the answer is an error, raise it.
 
         Raises:

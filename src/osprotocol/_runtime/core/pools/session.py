@@ -150,10 +150,7 @@ class ProcessSession:
         )
         with suppress(OSError):  # the process has died
             event = await self._exchange(request, None)
-            if event is None:
-                return
-            kind, *_ = event
-            if kind == "returned":
+            if event is not None and event.kind == "returned":
                 self.loaded_steps.add(name)
                 self.is_used = True
 
@@ -227,7 +224,7 @@ class ProcessSession:
 
     def _on_event(self, event: ProcessEvent) -> object:
         """Handle an event from the process. Return the reply for ``callback_url``, and None for all other kinds."""
-        kind, call_number, *details = event
+        kind, call_number, details = event
         receiver = self._receiver_by_call.get(call_number)
         if kind == "began":
             self._is_executing = True
@@ -254,7 +251,7 @@ class ProcessSession:
         return None
 
 
-def _forward_to_step(step: RunningStep, kind: str, details: list[Any]) -> None:
+def _forward_to_step(step: RunningStep, kind: str, details: tuple[Any, ...]) -> None:
     """Repeat on the worker's `RunningStep` a call that the function has made on `current_step()` in its process."""
     match kind:
         case "log":

@@ -63,7 +63,7 @@ async def execute_in_process(
         # A process that died while it was idle in the pool is no fault of this step, which then takes another.
         if session.has_begun or not was_idle:
             raise await _crash_error(call, session.process.ended.result(), session.has_begun)
-    kind, _, *details = reply
+    kind, _, details = reply
     if kind == "raised":
         raise unpack_error(details[0])
     data, losses = details
