@@ -135,6 +135,7 @@ def _current_records(reader: Reader, run: RunState, page_range: _PageRange) -> l
     may_be_set_aside = run.attempt > 1 or run.attempt_at is None or run.origin is not None
     steps = _NumberedStepRecords()
     rows = related_rows(_EVENTS_THAT_CREATE_OR_REMOVE, run.chapter - 1, page_range.after, ALL_ROWS) + page_range.rows
+    read_through = page_range.last
     while rows:
         for row in rows:
             read_through = steps.read_row(row)

@@ -125,7 +125,7 @@ class _CallPickler(pickle.Pickler):
             self.modules[module] = source
 
 
-def _is_function_or_wrapper(obj: object) -> bool:
+def _is_function_or_wrapper(obj: Any) -> bool:
     """Return whether an object is a function, or a callable object around one, such as `functools.cache` makes."""
     return callable(obj) and (isinstance(obj, FunctionType) or "__wrapped__" in getattr(obj, "__dict__", ()))
 

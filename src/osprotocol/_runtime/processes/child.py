@@ -33,7 +33,7 @@ from osprotocol._runtime.processes.django_setup import set_up_django
 from osprotocol._runtime.processes.exceptions import pack_error
 from osprotocol._runtime.processes.imports import MAIN_GUARD_ADVICE
 from osprotocol._runtime.processes.interrupter import StepInterrupter
-from osprotocol._runtime.processes.messages import CallRequest, Environment, MessageReader
+from osprotocol._runtime.processes.messages import CallRequest, Environment, EventKind, MessageReader
 from osprotocol._runtime.processes.reporting import EventSender, LogForwarder, ProcessStep
 from osprotocol._runtime.step_hooks import HookStack
 from osprotocol._tracing.provider import current_tracer
@@ -112,7 +112,8 @@ class _CallExecutor:
         """Execute a call, and send the worker its result or exception."""
         step = ProcessStep(self._events, request)
         current.worker_target = request.target
-        outcome: tuple[Any, ...]
+        kind: EventKind
+        details: tuple[Any, ...]
         try:
             call = self._load(request)
             step.call = call.function, call.args, call.kwargs
@@ -128,9 +129,11 @@ class _CallExecutor:
                 variables.run(tracer.enter, *request.span)
             with django_connections.closing_connections(), self._interrupter.armed(step):
                 self._events.send("began", request.number)
-                outcome = "returned", *variables.run(self._call, definition, call)
+                details = variables.run(self._call, definition, call)
+                kind = "returned"
         except BaseException as error:  # noqa: BLE001 - the user's code may raise anything
-            outcome = "raised", pack_error(_as_failure(error))
+            kind = "raised"
+            details = (pack_error(_as_failure(error)),)
             clear_finished_frames(error)
         flush_output()
         if self._events.is_forked:
@@ -140,7 +143,6 @@ class _CallExecutor:
             client_task.get_loop().run_until_complete(client_task.result().close())
         # The last progress must reach the worker before the outcome does.
         step.flush_progress()
-        kind, *details = outcome
         self._events.send(kind, request.number, *details)
         if (tracer := current_tracer()) is not None and (self._span_flush is None or self._span_flush.done()):
             self._span_flush = tracer.flush()  # now, because this process may be killed at any time

@@ -98,10 +98,9 @@ class _LenientPickler(pickle.Pickler):
         """
         links = {name: getattr(error, name) for name in _CHAIN_ATTRIBUTES}
         state = error.args, dict(vars(error)), native_fields(error), links, format_safely(str, error)
-        create: Any
-        arguments: Any
         if not self._is_plain and _reduces_itself(error):
-            create, arguments, *_ = error.__reduce__()
+            reduction: Any = error.__reduce__()
+            create, arguments, *_ = reduction
         else:
             args = (error.message, list(error.exceptions)) if isinstance(error, BaseExceptionGroup) else error.args
             create = _new_exception

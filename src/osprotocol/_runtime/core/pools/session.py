@@ -225,7 +225,7 @@ class ProcessSession:
     def _on_event(self, event: ProcessEvent) -> object:
         """Handle an event from the process. Return the reply for ``callback_url``, and None for all other kinds."""
         kind, call_number, details = event
-        receiver = self._receiver_by_call.get(call_number)
+        receiver = None if call_number is None else self._receiver_by_call.get(call_number)
         if kind == "began":
             self._is_executing = True
             self._on_loop(self._begin)
