@@ -1,7 +1,13 @@
 """Reads pages of requests, for lists and inboxes.
 
-A page is filled from one *slice* of the table at a time, which is a range of row keys; see `paging.py`. In the SQL,
-``q`` is the table of requests and ``r`` the table of runs, and every value from a caller is bound as a parameter.
+`RequestPage` finds the candidates for a page in one of three ways:
+
+- Open requests usually come from the *inbox index*, which lists them by who may answer; see `inbox_index.py`.
+- Other open requests, the requests of one run, and an unfiltered list need only an ordinary query.
+- Any other filter scans the table one *slice* (a range of row keys) at a time, so that no read takes long.
+
+If the filter names a person, each candidate is then checked against the rules on who may answer. In the SQL, ``q`` is
+the table of requests and ``r`` the table of runs, and every value from a caller is bound as a parameter.
 """
 
 from __future__ import annotations
@@ -35,7 +41,7 @@ class _RequestRow(NamedTuple):
 
 
 def _needs_of(filter: RequestFilter, now: int) -> list[Need] | None:
-    """Return the value of `RequestPage.needs` for a filter."""
+    """Return the queries to fetch before a small read of a page; None if the read may be large."""
     needs = [] if filter.person is None else [*eligibility_queries(filter.person, now), ("quoted_inbox_names", ())]
     is_small_read = is_indexed(filter) or filter.run_id is not None
     return needs if is_small_read else None
@@ -44,7 +50,7 @@ def _needs_of(filter: RequestFilter, now: int) -> list[Need] | None:
 class RequestPage:
     """Collects one page of requests, slice by slice, oldest first.
 
-    Call `read` until it returns True, and then `page`. Open requests are usually found through `inbox_index.py`.
+    The engine (`_read_page` in `_engine/engine.py`) calls `read` until that returns True, and then `page`.
 
     Attributes:
         needs: the queries that `ReaderPool.read` can fetch in advance; None if a read may be too large to share a
@@ -59,9 +65,12 @@ class RequestPage:
         self._limit = page_size(limit)
         self._filter, self._now = filter, now
         self._inboxes: list[Inbox] | None = None
+        # Without a cursor, the scan begins after key 0, which is before all rows.
         self._after = key_in_cursor(cursor, 0)
         self._where: list[str] = []
         self._values: list[Any] = []
+        # `_where` has the SQL conditions, and `_values` their parameters in the same order. The query of the inbox
+        # index uses neither, so a new filter must also be handled in `inbox_index.py`.
         if filter.open is not None:
             self._where.append("q.status = 'open'" if filter.open else "q.status <> 'open'")
         if filter.kind is not None:
@@ -84,7 +93,8 @@ class RequestPage:
     def _candidates(self, reader: Reader, last_key: int) -> list[tuple[Any, ...]]:
         """Return the next rows that match the filter, without checking who may answer.
 
-        Each row has the columns of a request, and then the id and workflow of its run.
+        Each row has the columns of a request, and then the id and workflow of its run. There is at most one row more
+        than a page holds. `last_key` is the end of the slice.
         """
         if is_indexed(self._filter):
             if self._inboxes is None:
@@ -98,7 +108,8 @@ class RequestPage:
         return reader.rows_for_display(sql, (self._after + 1, last_key, *self._values))
 
     def read(self, reader: Reader) -> bool:
-        """Scan the next slice, and return whether the page is complete."""
+        """Scan the next slice, add its matches to the page, and return whether the page is complete."""
+        # The slice ends at this key. `ALL_ROWS` is above all keys, and None means that no request is left.
         last_key = (
             ALL_ROWS if self._needs_no_slices else scalar(reader.rows(_REQUESTS_AFTER, (self._after, ROWS_AT_ONCE)))
         )
@@ -120,8 +131,9 @@ class RequestPage:
 
     def _answerable_by(self, reader: Reader, person: str, rows: list[_RequestRow]) -> list[_RequestRow]:
         """Return the rows of the requests that a person may answer."""
+        # An eligibility is what the user directory knows about the person, such as the person's groups.
         eligibility_by_workflow = {}
-        query = cache(reader.query)  # the users are the same for each workflow
+        query = cache(reader.query)  # Each query about the users is made once for all workflows.
         for workflow in {row.workflow for row in rows}:
             states = [row.state for row in rows if row.workflow == workflow]
             eligibility_by_workflow[workflow] = eligibility_of(

@@ -1,8 +1,14 @@
-"""Converts schedules to their wire form, and diagnoses why a schedule does not start its runs.
+"""Converts stored schedules to their public form, `ScheduleInfo`, and says why a schedule does not start its runs.
 
-A *tick* is an instant at which a schedule is due. A schedule is *overdue* if no worker has handled its next tick in
-time. Under the overlap policy ``skip``, a tick is *skipped* while an earlier run is unfinished, and a schedule is
-*blocked* if that has happened repeatedly and the run has still not ended.
+A *tick* is an instant at which a schedule is due. Under the overlap policy ``skip``, a tick is *skipped* while an
+earlier run of the schedule is unfinished. A schedule that is not paused can be in trouble in three ways:
+
+- It is *overdue*: no worker has handled its next tick in time. `ScheduleInfo.problem` says why.
+- It has an *error*: its runs cannot be started, or its rule cannot be computed. That is a `problem` too.
+- It is *blocked*: it has skipped several ticks in a row for a run that has still not ended. `ScheduleInfo.is_blocked`
+  reports that only if there is no `problem`.
+
+`Schedule` in `_lifecycle/schedules.py` explains the stored fields.
 """
 
 from __future__ import annotations
@@ -43,8 +49,11 @@ def _infos_of(reader: Reader, schedules: Sequence[Schedule], now: int) -> list[S
     served_workflows: set[str] = set()
     if any(_overdue_at(schedule, now) is not None for schedule in schedules):
         for peer in map(Peer._make, reader.rows_for_display("living_workers")):
+            # A peer is a worker's row. `codes_in` returns a dict whose keys are the names of the workflows that the
+            # worker executes.
             served_workflows.update(codes_in(peer.workflows))
     blocking_ids = [run_id for run_id in map(_repeatedly_skipped_for, schedules) if run_id is not None]
+    # An outline has the basic facts of a run. A deleted run has none, and so blocks nothing.
     outlines = outlines_of(reader, blocking_ids) if blocking_ids else []
     unfinished_ids = {outline.id for outline in outlines if not outline.has_ended}
     return [
@@ -67,10 +76,12 @@ def _info(schedule: Schedule, now: int, served_workflows: Collection[str], is_bl
     overdue_at = _overdue_at(schedule, now)
     if schedule.next_at is not None:
         try:
+            # The ticks up to `settled_at` have been handled already.
             ticks = list(islice(schedule.timing.ticks_after(max(now, schedule.settled_at)), _NEXT_TICKS))
         except Exception as raised:  # noqa: BLE001 - one schedule must not hide the others
             error = describe(raised)
     problem = None if schedule.paused_at else _problem(schedule, error, overdue_at is not None, served_workflows)
+    # `_with_annex_of`, at the end, keeps the type metadata of the input.
     return ScheduleInfo(
         name=schedule.name,
         workflow=schedule.workflow,
@@ -87,6 +98,7 @@ def _info(schedule: Schedule, now: int, served_workflows: Collection[str], is_bl
         overdue_since=None if overdue_at is None else to_datetime(overdue_at),
         problem=problem,
         is_blocked=problem is None and not schedule.paused_at and is_blocked,
+        # A declared schedule comes from a workflow's ``schedule=``, and not from a person.
         is_declared=schedule.set_by == DECLARED,
         paused_at=None if schedule.paused_at is None else to_datetime(schedule.paused_at),
         paused_by=schedule.paused_by,
@@ -143,6 +155,7 @@ def _first_skipped_tick(reader: Reader, schedule: Schedule) -> int | None:
         return None
     # Either id may be missing, and either run may have been deleted.
     run = reader.find(schedule.run or "") or reader.find(schedule.skipped_for or "")
+    # No tick before `since` counts for the schedule.
     after = schedule.since if run is None else max(schedule.since, run.created_at)
     try:
         # `settled_at` is the instant up to which ticks have been handled, so no skipped tick is later.

@@ -2,9 +2,10 @@
 
 A `RunSnapshot` is the public view of a run. Besides the run's own row, it says which worker has the run, what the run
 and its descendants wait for, and why the run is *stuck*, which means that it cannot continue until someone intervenes.
-That takes several queries, so a `StoredUpdate` builds its snapshot only when a listener reads it.
+That takes several queries (`read_snapshot`), so a `StoredUpdate` builds its snapshot only when a listener reads it.
 
-The queue of a limit is stored as `line`, and the query ``places`` returns the runs that have its slots.
+A run is *queued* while it waits for a slot under its ``limit=``, and *ready* while it waits for a worker. The name of a
+limit's queue is `RunState.line`, and a slot is stored as a "place". The *wire form* of a value is its public model.
 """
 
 from __future__ import annotations
@@ -77,7 +78,9 @@ class StoredUpdate(Update):
         """Read and cache the snapshot through the pool, so that a hanging database cannot block the event loop."""
         if self._cached_snapshot is None and not self.is_damaged:
             self._cached_snapshot = await readers.read_small(
-                lambda reader: StoredUpdate(reader, self.state).read(), needs=()
+                # A second update reads with the pool's reader. Empty `needs` let the read share a snapshot with others.
+                lambda reader: StoredUpdate(reader, self.state).read(),
+                needs=(),
             )
 
     def read(self) -> RunSnapshot:
@@ -85,6 +88,7 @@ class StoredUpdate(Update):
             return self._cached_snapshot
         if self.is_damaged:
             return damaged_run(self.state)
+        # `error_of` returns the whole error, of which the run's row may have only a part.
         return read_snapshot(self._reader, self.state.replace(error=self._reader.error_of(self.state)))
 
     def requests(self) -> list[Request]:
@@ -105,6 +109,7 @@ class StoredUpdate(Update):
         )
 
     def events(self) -> list[wire.Event]:
+        # 0 takes the place of the event's id in the database, which is not known here.
         return [wire_event_or_damage(self.run_id, 0, event) for event in self.records]
 
 
@@ -120,7 +125,7 @@ def read_update(reader: Reader, state: RunState) -> StoredUpdate:
 
 
 def with_whole_value(reader: Reader, holder: Holder) -> Holder:
-    """Return a copy of an event, step or request in which the full large value replaces its preview.
+    """Return a copy of an event, step or request (the `holder`) with its full large value instead of the preview.
 
     If the value is damaged, the copy reports the damage instead.
     """
@@ -138,10 +143,12 @@ def read_snapshot(reader: Reader, state: RunState) -> RunSnapshot:
     For a damaged run, return a snapshot of what is readable.
     """
     if admission.is_queued(state):
-        # Fetch in one round trip what the calls below read for a queued run.
+        # Fetch in one round trip what the calls below read for a queued run. The arguments must equal those of the
+        # later queries, in `waiting_for_slot` and `holds.py`. A mismatch only costs a round trip.
         holder_queries = ("places", (state.line, 1)), ("holder_without_children", (state.line,))
         reader.fetch([*holder_queries, ("count_before", _count_before_arguments(state)), ("pauses", ())])
     try:
+        # These are the waits of the run's steps for their own limits.
         limit_waits = limit_waits_of(reader, state)
         return snapshot_of(
             state,
@@ -159,6 +166,7 @@ def read_snapshot(reader: Reader, state: RunState) -> RunSnapshot:
 
 def _count_before_arguments(state: RunState) -> tuple[object, ...]:
     """Return the arguments of the query ``count_before``, which counts the runs ahead of a queued run."""
+    # Counting one more than the maximum shows whether the maximum is exceeded.
     return state.line, *admission.queue_order(state), _MAX_COUNTED_AHEAD + 1
 
 
@@ -169,6 +177,7 @@ def waiting_for_slot(reader: Reader, state: RunState) -> tuple[Waiting, ...]:
     """
     if not admission.is_queued(state):
         return ()
+    # The key and id of at most one run that has a slot.
     holders = reader.rows_for_display("places", (state.line, 1))
     [(runs_ahead,)] = reader.rows_for_display("count_before", _count_before_arguments(state))
     count_text = runs_ahead if runs_ahead <= _MAX_COUNTED_AHEAD else f"over {_MAX_COUNTED_AHEAD}"
@@ -177,8 +186,8 @@ def waiting_for_slot(reader: Reader, state: RunState) -> tuple[Waiting, ...]:
     return (Waiting(kind="place", since=to_datetime(state.created_at), run_id=holder_id, prompt=prompt),)
 
 
-def _worker_name(reader: Reader, key: int | None) -> str | None:
-    rows = reader.rows_for_display("worker_name", (key,)) if key is not None else []
+def _worker_name(reader: Reader, worker_key: int | None) -> str | None:
+    rows = reader.rows_for_display("worker_name", (worker_key,)) if worker_key is not None else []
     return str(scalar(rows)) if rows else None
 
 
@@ -190,9 +199,11 @@ def _why_stuck(reader: Reader, state: RunState) -> str | None:
 
     If a text names another run, `runs_named_in` in `holds.py` must find its id, or restricted viewers will see it.
     """
+    # A step was given up, but its thread still executes, and keeps the run's slot under a limit.
     if state.abandoned_step is not None and state.owner is not None:
         return _describe_abandoned_thread(state)
     if state.ready_at is not None or state.executing:
+        # Each worker lists its starved runs in its row; see `_engine/worker/starvation.py`.
         for peer in map(Peer._make, reader.rows_for_display("living_workers")):
             if starvation_reason := starved_runs_in(peer.accepts).get(state.id):
                 return starvation_reason
@@ -200,6 +211,7 @@ def _why_stuck(reader: Reader, state: RunState) -> str | None:
     if state.ready_at is None:
         if cycle := deadlocks.blocking_cycle(reader, state):
             return deadlocks.describe_cycle(cycle)
+        # A run that is itself held, as by a pause or an open request, already shows that, and is not called stuck.
         if not admission.is_queued(state) or hold_reason_of(state):
             return None
         return describe_queue_pause(reader, state) or describe_held_slots(reader, state)
@@ -218,13 +230,13 @@ def _why_unclaimed(reader: Reader, state: RunState) -> str | None:
             f"the running workers of workflow {state.workflow!r} are too old for this run, which has records of a "
             f"newer osprotocol; upgrade one of them"
         )
-    name = state.workflow
+    workflow = state.workflow
     queue = unserved_queue(reader, state)
     if queue is not None:
-        return describe_unserved(queue, name)
+        return describe_unserved(queue, workflow)
     return (
-        f"no running worker has workflow {name!r}; start one with 'osp worker TARGET'. If you renamed the function, "
-        f"write @workflow(name={name!r}) or @task(name={name!r})"
+        f"no running worker has workflow {workflow!r}; start one with 'osp worker TARGET'. If you renamed the function, "
+        f"write @workflow(name={workflow!r}) or @task(name={workflow!r})"
     )
 
 

@@ -1,7 +1,11 @@
-"""Computes overall statistics: runs by workflow and status, open requests, and median durations.
+"""Computes overall statistics: runs by workflow and status, open requests, and median times.
+
+There are two kinds of time. A *duration* is how long a completed run took, and a *wait* is how long a request was open.
+The named queries are in `_store/sql/`.
 
 The cost does not grow with the number of stored runs. Triggers count each run in the table ``ended_runs`` when it ends,
-unfinished runs are few enough to count on demand, and medians cover only the newest rows.
+and unfinished runs are few enough to count on demand. Medians cover only the newest rows of all workflows together, so
+a workflow that has not run lately has no median.
 """
 
 from __future__ import annotations
@@ -20,7 +24,8 @@ from osprotocol.protocol.statistics import Statistics, WorkflowStatistics
 
 _HOUR_US = 3_600_000_000
 _MEDIAN_SAMPLE_SIZE = 1_000
-"""How many of the newest decided requests, and of the newest runs, the medians read. Only completed runs count."""
+"""How many of the newest decided requests, and of the newest runs, the medians read. Of these runs, only the completed
+ones have a duration."""
 
 
 class _RunCount(NamedTuple):
@@ -40,7 +45,13 @@ class _Timing(NamedTuple):
 
 
 class _OpenRequests(NamedTuple):
-    """The row of the query ``count_requests``."""
+    """The row of the query ``count_requests``.
+
+    Attributes:
+        total: how many requests are open.
+        oldest_opened_at: when the oldest was opened; None if none is open.
+        expiring: how many expire within the next hour.
+    """
 
     total: int
     oldest_opened_at: int | None
@@ -55,11 +66,14 @@ def read_statistics(reader: Reader, now: int, workflows: Container[str] | None =
         all_rows = reader.rows(*need)
         return all_rows if workflows is None else [(name, *columns) for name, *columns in all_rows if name in workflows]
 
+    # Each need is a query's name and arguments. Their rows are unpacked below, in the same order.
     needs: list[Need] = [
         ("count_runs", ()),
         ("newest_answers", (_MEDIAN_SAMPLE_SIZE,)),
+        # The "length" of a run is its duration in milliseconds.
         ("newest_lengths", (_MEDIAN_SAMPLE_SIZE,)),
         ("count_requests" if workflows is None else "count_requests_by_workflow", (now + _HOUR_US,)),
+        # The runs that failed in the last day, and that nobody has retried or forked.
         ("count_failed" if workflows is None else "count_failed_by_workflow", (now - 24 * _HOUR_US,)),
     ]
     count_rows, answer_rows, duration_rows, request_rows, failure_rows = reader.read_all(read_rows, needs)
@@ -88,6 +102,7 @@ def read_statistics(reader: Reader, now: int, workflows: Container[str] | None =
 def read_workflow_statistics(reader: Reader, workflow: str) -> WorkflowStatistics | None:
     """Return the entry that `read_statistics` has for one workflow, at less cost; None if the workflow has no runs."""
     needs: list[Need] = [
+        # The query counts ended and unfinished runs separately, and needs the name for each.
         ("count_runs_of_workflow", (workflow, workflow)),
         ("newest_answers", (_MEDIAN_SAMPLE_SIZE,)),
         ("newest_lengths", (_MEDIAN_SAMPLE_SIZE,)),
@@ -95,6 +110,7 @@ def read_workflow_statistics(reader: Reader, workflow: str) -> WorkflowStatistic
     count_rows, answer_rows, duration_rows = reader.read_all(lambda need: reader.rows(*need), needs)
     counts = list(map(_RunCount._make, count_rows))
     durations = list(map(_Timing._make, duration_rows))
+    # `counts` has only this workflow, so there is at most one entry.
     return next(iter(_by_workflow(counts, _waits_in(answer_rows), durations)), None)
 
 

@@ -1,9 +1,16 @@
 """Builds the list of a run's operations (steps, sleeps, requests and child runs) from the events in its journal.
 
-Each operation becomes one `StepRecord`, whose `key` is the operation's position. The list is for display only; replay
-has its own reader. An *undo* is a step that a saga executes to roll back an earlier one. A retry or fork *sets aside*
-the records that it executes again or may reuse. The journal may not yet have the steps that are executing, so the
-engine adds those of its own process with `StepRecords.add_running`.
+The list is for display only; replay has its own reader. In this file, an *event* is a row of the journal, and a
+*record* is a `StepRecord`: one operation of any kind, whose `key` is its position. `read_steps` is the entry point.
+
+A record is ``running`` from its first event until its outcome makes it ``completed`` or ``failed``. It becomes
+``interrupted`` if the run is claimed again, parked or ended before that. Three things complicate this:
+
+- A short step writes only its outcome. A longer one is listed in a ``steps.running`` event, and the engine adds the
+  steps of its own process with `StepRecords.add_running`.
+- A retry or fork *sets aside* the operations that it does not replay. Their records leave the list, and return if the
+  retry reuses their outcome.
+- A saga's *undos* are steps at positions that `UndoTracker` (`_lifecycle/undos.py`) recognizes.
 
 `step_pages.py` builds the same records from a selection of the events. If `StepRecords.read` learns a type of event
 that affects other positions than its own, that selection must include it.
@@ -75,6 +82,7 @@ class StepRecords:
             CorruptDatabaseError: the event is damaged.
         """
         self.may_have_checkpoints |= announces_checkpoints(event.type, event.name)
+        # The tracker must see every event. It returns the undos that this event shows to be skipped.
         for undo in self._undos.read_stored(event):
             self.skipped.append(_skipped_undo_record(undo, event))
         if event.type in SET_ASIDE_EVENTS:
@@ -89,13 +97,15 @@ class StepRecords:
             # children are over too.
             is_final = event.status is not None and event.status.is_final
             self._interrupt([*self.records] if is_final else self._executing)
+        # A step whose start is in the journal did not begin after all, or has to wait for its limit first.
         elif event.type == POSTPONED or (event.type == STEP_QUEUED and event.position in self._executing):
             self._withdraw_start(event.position or "")
+        # The delivery of a cancel, and a value that was merely recorded, are not listed as operations.
         elif event.type in START_EVENTS | OUTCOME_EVENTS and event.type not in (CANCEL, "value.recorded"):
             self._update_record(event)
 
     def to_list(self) -> list[StepRecord]:
-        """Return all records with their checkpoints, followed by those of `unrecorded`."""
+        """Return all records with their checkpoints, followed by the result of `unrecorded`."""
         return [*with_checkpoints(self.records.values(), self.checkpoints), *self.unrecorded()]
 
     def unrecorded(self) -> list[StepRecord]:
@@ -109,6 +119,7 @@ class StepRecords:
     def _record_from_checkpoint(self, checkpoint: ShownCheckpoint) -> StepRecord:
         """Return a record for a step that is known only from its checkpoint."""
         position = checkpoint.position
+        # The step is taken to be running if it saved under the run's present claim, and no retry has set it aside.
         is_running = checkpoint.is_from_current_claim and position not in self._reusable
         return StepRecord(
             key=position,
@@ -126,6 +137,7 @@ class StepRecords:
 
     def _set_aside(self, event: Event) -> None:
         """Move the records that the event of a retry or fork lists from `records` to `_reusable`."""
+        # Both are positions. The retry executes the forgotten ones again, and may reuse the outcomes of the offered.
         forgotten, offered = set_aside_by(event)
         # A saga that is executed again uses new positions, so the records of its rolled-back round can stay.
         forgotten = [position for position in forgotten if not self._undos.is_rolled_back(position)]
@@ -187,6 +199,7 @@ class StepRecords:
         previous = self.records.get(position)
         if previous is not None and previous.kind in ("step", "undo") and event.type == "request.opened":
             return  # this is an attention request about the step's unknown outcome, not an operation of its own
+        # Every event first yields a running record. An event with an outcome then completes that record below.
         record = self._running_record(position, event, previous)
         if event.type == "step.started":
             self._executing.add(position)
@@ -242,6 +255,7 @@ def _skipped_undo_record(undo: Undo, event: Event) -> StepRecord:
 @reads_stored
 def _with_outcome(record: StepRecord, event: Event) -> StepRecord:
     """Return a copy of a record with the result or error in the event that ended the operation."""
+    # For a large value, `data` has only a preview, and `large` describes the whole. Otherwise `large` is None.
     data, large = preview(event.value)
     result = error = None
     attempts = record.attempts
@@ -250,6 +264,7 @@ def _with_outcome(record: StepRecord, event: Event) -> StepRecord:
         attempts = data.get("attempts", attempts)
     elif event.type != "child.completed":
         result = data
+    # ``child.completed`` is written however the child run has ended, and `status` says how.
     elif data["status"] == "completed":
         result = data.get("result")
     else:
@@ -266,7 +281,10 @@ def _with_outcome(record: StepRecord, event: Event) -> StepRecord:
 
 
 def _error_info(error_fields: dict[str, Any], event_data: dict[str, Any]) -> ErrorInfo:
-    """Return the error of a step or child run. Its details are in the event's data, even if its fields are nested."""
+    """Return the error of a step or child run.
+
+    For a step, both arguments are the event's data. For a child run, `error_fields` is the ``error`` inside that data.
+    """
     return ErrorInfo(
         type=error_fields["type"],
         message=error_fields["message"],
@@ -290,6 +308,7 @@ def with_checkpoints(records: Iterable[StepRecord], checkpoints: Iterable[ShownC
 def read_steps(reader: Reader, run: RunState) -> StepRecords:
     """Build the records of a run's current chapter from its journal, and read their checkpoints."""
     steps = StepRecords()
+    # `run.chapter` is the number of the chapter's first event, and the query begins after the number that it gets.
     for row in reader.rows_for_display("events_of_run", (run.key, run.chapter - 1, ALL_ROWS)):
         with suppress(CorruptDatabaseError):  # the other records are still shown
             steps.read(event_in_journal_row(row))

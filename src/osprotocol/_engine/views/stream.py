@@ -1,14 +1,24 @@
 """Merges the events and parts of a run into the ordered, resumable items of `Execution.stream`.
 
-A *part* is a piece of live output that a step sends, and a `Segment` holds consecutive parts of one try. Each segment
-is stored with the number of the event that it follows, so all readers get the same order. Each claim numbers its
-parts from ``epoch * NUMBERS_PER_CLAIM``. A segment without parts is a marker: the data ``[]`` begins a try, None ends
-one, and an empty position stands for deleted segments (`_store/kept_parts.py`).
+`RunFollower.follow` in `parts.py` calls `StreamReader.read` until the run has ended, and `as_items` converts the events
+in each batch. The *consumer* is whoever receives the items. There are four sorts of item:
 
-Besides events and parts, the stream has two kinds of item. A *gap* says that items were deleted before they could be
-read. A *discard* tells the consumer to drop a step's earlier parts, because the step runs again or has withdrawn them.
+- An *event* of the journal, if its type is in `_KIND_BY_TYPE`.
+- A *part*: a piece of live output that a step sends.
+- A *gap*, which says that items were deleted before they could be read.
+- A *discard*, which tells the consumer to drop a step's earlier parts, because the step runs again or has withdrawn
+  them.
 
-Every item has a cursor, after which a new reader can resume. Such a reader still scans the earlier parts without
+Parts are stored in *segments* (`Segment` in `_store/kept_parts.py`), each with consecutive parts of one try. A segment
+has the number of the event that it follows, so all readers get the same order. If segment A follows event 7, and B
+follows event 9, the order is 7, A, 8, 9, B. Each claim numbers its parts from ``epoch * NUMBERS_PER_CLAIM``, and
+`Segment.first` and `Segment.last` are such numbers. A segment without parts is a marker:
+
+- With the data ``[]``, it begins a try.
+- With the data None, it ends a try.
+- With an empty position, it stands for deleted segments.
+
+Every item has a *cursor*, after which a new reader can resume. Such a reader still scans the earlier parts without
 returning them. They show which steps need a discard, and whether a secret began before the cursor.
 """
 
@@ -58,6 +68,7 @@ The query ``stream_events`` reads the values of these events only, so add a new 
 # The ranks of the items that share a part number, in stream order.
 _GAP, _DISCARD, _PART = range(3)
 _CURSOR = re.compile(r"([0-9]{1,18})-([0-9]{1,18})-([0-2])-[0-9a-f]{8}")
+"""The public form of a cursor: its event, number and rank, and a checksum."""
 
 
 class _StreamCursor(NamedTuple):
@@ -100,7 +111,7 @@ class _StreamedTry:
     """What a reader knows about the latest try of a step.
 
     Attributes:
-        epoch, attempt: together they identify the try.
+        epoch, attempt: the run's claim, and the number of the step's try. Together they identify the try.
         redactor: redacts the try's text across the boundaries of parts; None if nothing is redacted.
         has_parts: whether the try has sent parts, so that a later try needs a discard.
         may_lack_tail: a gap has occurred since the try's last part, so its final parts may be missing.
@@ -123,7 +134,8 @@ class StreamReader(RunFollower[StreamItem | Event]):
     Args:
         run: the run.
         after: the cursor of the last item that the consumer has; None to read from the start.
-        fully: how thoroughly to redact parts, as for `redact`; None does not redact them at all.
+        fully: None does not redact parts, and False redacts them. True also redacts what a name or a schema marks as
+            secret.
 
     Attributes:
         _after: the resume cursor. Items up to it are not returned. It never changes, unlike the read position below.
@@ -155,6 +167,7 @@ class StreamReader(RunFollower[StreamItem | Event]):
         part_rows = reader.rows(*parts_query)
         items, self.has_more = self._merge(event_rows, part_rows, state.event)
         self.is_over = state.is_final and not self.has_more
+        # On PostgreSQL, no item may reach the consumer before it is replicated.
         return reader.durable(items)
 
     def _merge(
@@ -174,6 +187,7 @@ class StreamReader(RunFollower[StreamItem | Event]):
                 return items, segment.event <= newest_event
             if len(items) >= _ITEMS_AT_ONCE:
                 return items, True
+            # A row can pack several segments, of which an earlier read may have consumed some.
             if segment.last > self._part_number:
                 items += self._consume_segment(segment)
         if len(part_rows) == _ROWS_AT_ONCE:
@@ -201,8 +215,10 @@ class StreamReader(RunFollower[StreamItem | Event]):
         self._event_number = event.number
         rows.popleft()
         if event.type in _KIND_BY_TYPE:
+            # 0 takes the place of the event's id in the database, which the stream does not need.
             wire_event = wire_event_or_damage(self.run_id, 0, event)
             is_about_request = event.type.startswith("request.")
+            # The name of such an event is the kind of its request.
             if not is_about_request or self._is_shown_request(wire_event, event.name):
                 yield wire_event
 
@@ -215,7 +231,7 @@ class StreamReader(RunFollower[StreamItem | Event]):
         return request_id.rpartition("-")[0] == self.run_id
 
     def _consume_segment(self, segment: Segment) -> Iterator[StreamItem]:
-        """Yield the items for a segment: a gap and a discard if they are needed, and then its parts."""
+        """Advance past a segment, and yield its items: a gap and a discard if they are needed, and then its parts."""
         read_through = self._part_number
         self._part_number = segment.last
         if segment.has_parts and segment.first <= self._after.number:
@@ -223,14 +239,16 @@ class StreamReader(RunFollower[StreamItem | Event]):
         if self._reveals_gap(segment, read_through):
             for earlier_try in self._try_by_step.values():
                 earlier_try.may_lack_tail = True
+            # Only a part has data, so a gap and a discard pass None.
             yield from self._item(segment, segment.first, _GAP, None)
+        # A new chapter uses the same positions again, for steps that replace no earlier try.
         if segment.chapter != self._chapter:
             self._chapter = segment.chapter
             self._try_by_step = {}
 
-        step = segment.position, segment.name
+        position_and_name = segment.position, segment.name
         epoch = segment.first // NUMBERS_PER_CLAIM
-        step_try = self._try_by_step.get(step)
+        step_try = self._try_by_step.get(position_and_name)
         if step_try is None and segment.data is None:  # a gap, or the end of a try whose parts were deleted
             return
         if step_try is None or (step_try.epoch, step_try.attempt) != (epoch, segment.attempt):
@@ -239,11 +257,12 @@ class StreamReader(RunFollower[StreamItem | Event]):
             if needs_discard:
                 yield from self._item(segment, segment.first, _DISCARD, None)
             redactor = None if self._fully is None else StreamRedactor(fully=self._fully)
-            step_try = self._try_by_step[step] = _StreamedTry(epoch, segment.attempt, redactor)
+            step_try = self._try_by_step[position_and_name] = _StreamedTry(epoch, segment.attempt, redactor)
         yield from self._parts_of(segment, step_try, read_through)
 
     def _reveals_gap(self, segment: Segment, read_through: int) -> bool:
         """Return whether a segment stands for deleted parts, or follows some. `read_through` is the last part read."""
+        # This is the marker for deleted segments.
         if not segment.position:
             return True
         # A jump in the numbers means that parts are missing, except at the first number of a claim.
@@ -258,9 +277,10 @@ class StreamReader(RunFollower[StreamItem | Event]):
         but the consumer needs a discard. If the guess is wrongly True, the consumer gets a discard that it does not
         need.
         """
-        # The step has withdrawn its parts, and any consumer that resumes may have some of them.
+        # `NO_TRY` marks that the step has withdrawn its parts. Any consumer that resumes may have some of them.
         if segment.attempt == NO_TRY:
             return self._after.event > 0
+        # An earlier try can exist only if this is not the first try, or if the run was claimed again since the cursor.
         is_from_later_claim = segment.first // NUMBERS_PER_CLAIM > self._after.number // NUMBERS_PER_CLAIM
         may_repeat = segment.attempt > 1 or is_from_later_claim
         return may_repeat and not self._is_past_known
@@ -276,6 +296,7 @@ class StreamReader(RunFollower[StreamItem | Event]):
         # The consumer already has the whole segment. It is kept for the redactor, in case the try continues.
         if _StreamCursor(segment.event, segment.last, _PART) <= self._after:
             if segment.data is None:
+                # The try has ended, so its redactor will not be needed.
                 step_try.skipped.clear()
             elif step_try.redactor is not None:
                 step_try.skipped.append(segment.data)
@@ -315,12 +336,14 @@ class StreamReader(RunFollower[StreamItem | Event]):
             yield StreamItem(kind="gap", cursor=cursor.text(self.run_id))
             return
         # Each chapter uses the same positions again, so the key of a step includes a later chapter.
-        key = segment.position if segment.chapter == 1 else f"{segment.chapter}:{segment.position}"
+        step_key = segment.position if segment.chapter == 1 else f"{segment.chapter}:{segment.position}"
         step = segment.name if self._fully is None else redact(segment.name, fully=self._fully)
         if rank == _PART:
-            yield StreamItem(kind="part", data=data, cursor=cursor.text(self.run_id), step=step, key=key)
+            yield StreamItem(kind="part", data=data, cursor=cursor.text(self.run_id), step=step, key=step_key)
         else:
-            yield StreamItem(kind="discard", data={"key": key}, cursor=cursor.text(self.run_id), step=step, key=key)
+            yield StreamItem(
+                kind="discard", data={"key": step_key}, cursor=cursor.text(self.run_id), step=step, key=step_key
+            )
 
 
 def _segments(rows: list[tuple[Any, ...]]) -> Iterator[Segment]:
@@ -369,6 +392,7 @@ async def item_of(engine: Engine, event: Event) -> StreamItem:
             data["error"] = dict(data)
         data["status"] = event.type.removeprefix("run.")
     elif kind == "state" and "value" in data:
+        # The event's name is the name under which the run has published the value.
         data = {event.name: data["value"]}
     elif kind == "request":
         with suppress(RequestNotFoundError):  # the request has since been deleted with its chapter
