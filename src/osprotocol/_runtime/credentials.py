@@ -8,7 +8,11 @@ Credentials are recognized by name: ``access_token`` is one, and ``page_token`` 
 like other data. Data that is mistaken for a credential is not restored on replay, and the run's log warns of that.
 
 A `Difference` (`_values/state/snapshots.py`) is the change of one *holder*: a container or object inside the shared
-state. Its `part` says whether the holder's attributes or its items have changed.
+state. Its `part` says whether the holder's attributes or its items have changed, `before` and `after` have that part's
+content, and `keys` lists the changed names. Its `node` has the holder, and the path to it from the shared object.
+
+For example, a step changes three attributes of `deps.client`. The changes of `access_token` and `expires_at` are
+removed, and that of `request_count` stays.
 """
 
 from __future__ import annotations
@@ -54,6 +58,7 @@ def without_renewals(differences: list[Difference], may_be_client: Callable[[Any
         if not is_client_attribute:
             omitted_locations.add((id(difference.node.holder), difference.part))
 
+    # Now filter. A difference is dropped if none of its changed keys is left.
     remaining = []
     for difference in differences:
         location = (id(difference.node.holder), difference.part)

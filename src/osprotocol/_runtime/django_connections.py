@@ -4,6 +4,9 @@ Django opens one connection per thread, and nothing else would close those of st
 closed whatever ``CONN_MAX_AGE`` says, because each step thread would keep one, and Django checks its age only when the
 thread is used again. Wrap sync code in `closing_connections`, and async code in `await_and_close_connections`.
 
+The two classes handle what is shared between steps. `_OrmThread` closes the connections of the one thread that serves
+the async ORM, and `pools` closes Django's connection pools when they are idle.
+
 Nothing here imports Django unless the program already has.
 """
 
@@ -109,6 +112,7 @@ async def await_and_close_connections(variables: contextvars.Context, awaitable:
     if not is_set_up():
         return await within(variables, awaitable)
     thread, user = _OrmThread.installed(), _OrmUser()
+    # `_OrmThread.submit` reads this variable, to learn which step a query belongs to.
     variables.run(_orm_user.set, user)
     try:
         return await within(variables, awaitable)
@@ -241,6 +245,7 @@ class _OrmThread(Executor):
             self._executor.submit(self._close_if_unused)
 
     def _close_if_unused(self) -> None:
+        """In the ORM's thread, close the connections if no step or callback uses them."""
         if not self._users:
             pools.hold()
             close(is_shared=True)
@@ -294,6 +299,7 @@ class _IdlePoolCloser:
                 return
             self._timer = None
             pools_by_alias = self._pools_by_alias()
+            # Once a pool is gone from Django's dict, the next use opens a new one.
             idle_pools = [pools_by_alias.pop(alias) for alias in list(pools_by_alias)]
         for pool in idle_pools:
             pool.close()

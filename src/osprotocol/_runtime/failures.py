@@ -82,6 +82,7 @@ def note_items(error: BaseException, items: Sequence[str]) -> None:
     remove_item_notes(attributes)
     if items:
         attributes["__notes__"] = [*attributes.get("__notes__", ()), *items]
+        # This tells these notes apart from the user's own.
         attributes[_FAILED_ITEMS] = tuple(items)
 
 
@@ -126,6 +127,7 @@ def traceback_of(error: BaseException, *, include_recorded: bool = True) -> str 
         include_recorded: whether to include the tracebacks of failed steps and child runs, which were already recorded
             and reported when those failed.
     """
+    # The exception comes from a step process, which has formatted its traceback.
     if REMOTE_TRACEBACK in vars(error):
         remote: str | None = vars(error)[REMOTE_TRACEBACK]
         return remote
@@ -164,6 +166,7 @@ def _keep_user_frames(
         user_files = {entry.file for entry in user_entries_in(raised.__traceback__)}
         described.stack[:] = [summary for summary in described.stack if summary.filename in user_files]
         has_frames = has_frames or bool(described.stack)
+        # A description has no class to test, so a `RecordedTraceback` is recognized by its first line.
         cause = described.__cause__
         if (
             not include_recorded
@@ -180,9 +183,11 @@ def _keep_user_frames(
 def is_terminal(error: BaseException, enclosing_ids: frozenset[int] = frozenset()) -> bool:
     """Return whether an error rules out a retry. An exception group does if all its members do.
 
-    The first exception in the chain of causes that has an answer decides. A `TerminalError` and the quitting of a
-    debugger are terminal. The runtime can override the answer either way with the attribute ``__osp_terminal__``, as it
-    does for the failure of a child run.
+    The chain of causes is followed until one of these cases applies. If none does, a retry is allowed.
+
+    1. The exception has ``__osp_terminal__``, which the runtime sets on the failure of a step or child run. It decides.
+    2. It is a `TerminalError`, or the quitting of a debugger. That is terminal.
+    3. It is a group, whose members decide.
 
     Args:
         error: the exception.

@@ -15,7 +15,11 @@ Each branch is in one of four states, and the counts follow it:
     in a step         `busy`                      `set_step`                   `set_step` with None
     foreign await     `foreign`                   `set_awaits_foreign`         `set_awaits_foreign` with False
 
-Booleans are added to the counts as 0 or 1.
+A `Wait` (`branches.py`) is the future on which a branch is suspended. Booleans are added to the counts as 0 or 1.
+
+An outcome reaches its branch in three stages. The operation suspends the branch in `wait_for_outcome`. Once the outcome
+is recorded, `queue` adds it to `deliveries`. When no branch is runnable, `pump` passes the oldest to `resolve`. In a
+replay, `pump` instead finds the wait in `waits`, by the position of the journal's next outcome.
 """
 
 from __future__ import annotations
@@ -61,11 +65,12 @@ class Scheduler:
         suspended_code_by_branch: the coroutine of each branch that has been suspended since the run was last parked.
             Only these coroutines have to be inspected before the run is parked again.
         waits: the wait for the outcome of each operation, by position.
-        answer_handlers: by position, the function to call when a request closes or a child run ends.
+        answer_handlers: by position, the function that `Journal` calls when a request closes or a child run ends. It
+            gets the changes of that commit, by run key.
         deliveries: the outcomes that are in the journal and wait for their turn, as pairs of a wait and its value. It
             is None until the first is queued.
         queued_for_limits: the branches that wait for a slot under a step's limit. Such a wait has no timer and no
-            request.
+            request. It is None until the first branch waits.
         pacer: resumes many branches in batches; None unless `pace` has actions left.
     """
 
@@ -224,6 +229,7 @@ class Scheduler:
 
     def set_loading(self, is_loading: bool) -> None:
         """Begin or end the phase in which the worker reads the journal, and the code must not advance."""
+        # These are transitions of the attempt's phase; see `phases.py`.
         self.claim.move("load" if is_loading else "loaded")
         self.runnable += 1 if is_loading else -1
 
@@ -237,13 +243,13 @@ class Scheduler:
     # ----------------------------------------------------------------- resuming
 
     def resolve(self, wait: Wait, value: Any = None) -> None:
-        """Resume a branch with a value, unless its wait has already ended."""
+        """Resume the branch that is suspended on `wait` with a value, unless the wait has already ended."""
         if not wait.done():
             self.runnable += 1
             wait.set_result(value)
 
     def throw(self, wait: Wait, error: BaseException) -> None:
-        """Resume a branch with an error, unless its wait has already ended."""
+        """Resume the branch that is suspended on `wait` with an error, unless the wait has already ended."""
         if not wait.done():
             self.runnable += 1
             wait.set_exception(error)
@@ -267,6 +273,7 @@ class Scheduler:
             self.pacer.actions.extend(actions)
 
     def _stop_pacing(self) -> None:
+        """Close the pacer, if there is one, and let outcomes be delivered again."""
         if self.pacer is not None:
             self.pacer.close()
             self.pacer = None
@@ -285,6 +292,8 @@ class Scheduler:
         for target in targets:
             wait = target.wait
             if wait is not None and not wait.done():
+                # The branch waits for a gather, map or race. `close_group` lets no more of its branches start, and
+                # returns the started ones.
                 if isinstance(wait, Join):
                     targets += wait.close_group()
                 self.throw(wait, asyncio.CancelledError(reason))
@@ -297,10 +306,14 @@ class Scheduler:
                     self.loop.call_soon(self.cancel_branch, target)
 
     def unwind(self) -> None:
-        """End every branch: raise `Unwind` where it waits, or cancel its step or foreign await."""
+        """End every branch, because the attempt leaves this worker's memory. `Eviction` calls this.
+
+        A waiting branch gets `Unwind`. A step or a foreign await is cancelled.
+        """
         self.pump = _ignore
         self._stop_pacing()
-        # A warm copy has no cleanup that could be urgent, so a large one is unwound in batches.
+        # `EVICTED` means that the attempt was warm. It then has no cleanup that could be urgent, so a large one is
+        # unwound in batches.
         if self.claim.phase is Phase.EVICTED and len(self.branches) > MIN_BATCH_SIZE:
             self.pace(
                 partial(self.throw, branch.wait, Unwind())

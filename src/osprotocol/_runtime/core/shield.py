@@ -1,9 +1,13 @@
 """Decides whether a run's cancel has to wait for a cleanup that the code has already begun.
 
-asyncio would raise a cancel in the middle of a `finally` block, and a durable run can stay in such a block for days. So
-if a cancel finds a branch in a cleanup, `Cancellation` holds the cancel back for up to one cleanup period, and the
-branches that the `Shield` *covers* continue meanwhile. The journal needs no record of that: it has the block's steps,
-followed by the delivery of the cancel.
+asyncio would raise a cancel in the middle of a *cleanup*: a `finally` block, or the exit of an `async with`. A durable
+run can stay in such a block for days. So if a cancel finds a branch there, the cancel is held back for up to one
+*period* (the run's graceful timeout, timed by `cleanup_clock.py`), and the branches that the `Shield` *covers* continue
+meanwhile. The journal needs no record of that: it has the block's steps, followed by the delivery of the cancel.
+
+1. `Cancellation.hold_back_for_cleanup` creates a `Shield` when the cancel is due, and keeps it if `is_needed`.
+2. `StartBarrier` asks `covers` for each branch that wants to start an operation.
+3. `Attempt` asks `is_needed` again whenever nothing else can be delivered, and delivers the cancel once that is false.
 
 Cleanups are recognized from the code's frames (`_introspection/cleanup.py`). A plain `except` block is not shielded,
 because it may be a fallback that the cancel is meant to stop; `interrupted_cleanup` reports it instead.
@@ -44,8 +48,10 @@ class Shield:
 
     def covers(self, branch: Branch) -> bool:
         """Return whether the current operation of a branch is part of a cleanup."""
+        # The branch runs the undos of a saga.
         if branch.rolls_back:
             return True
+        # A `StopWait` follows a step that has ended on its stop signal, and waits only for the cancel.
         if branch.position in self._unshielded_positions or type(branch.wait) is StopWait:
             return False
         frames = stack_of(branch)
@@ -75,9 +81,12 @@ class Shield:
 
     def _is_unfinished(self, branch: Branch, ends_at: int) -> bool:
         """Return whether the cancel has to wait for a branch, given that the shield's period ends at `ends_at`."""
+        # The branch has ended, or waits only for the branches of a group, which are judged by themselves.
         if branch.task not in self._scheduler.branches or type(branch.wait) is Join:
             return False
         is_stopping = branch.step is not None and branch.has_pending_cancel
+        # `is_timing_shield` means that the cancel is already held back, so a stopping step alone does not raise a
+        # shield.
         if is_stopping and self._clock.is_timing_shield:
             return True  # The step is already stopping, and a second cancel would interrupt its own cleanup.
         return self.covers(branch) and (branch.is_in_foreign_await or not self._waits_in_vain(branch, ends_at))
@@ -88,6 +97,7 @@ class Shield:
         if position in self._child_positions:
             # A child run that has ended, and whose outcome is not being read, was cancelled together with this run.
             return position in self._history.answered and not scheduler.pending_lookups
+        # Apart from child runs, only requests have answer handlers.
         if position in scheduler.answer_handlers or branch.operation.startswith("ctx.wait_for"):
             return True  # Nobody answers the requests of a cancelled run.
         return branch.operation == "ctx.sleep" and branch.wait is not None and branch.wait.due_at >= ends_at

@@ -4,6 +4,9 @@ Nothing new may start during a replay, or while the attempt has a *hold*: a reas
 a cancel that the code has yet to receive. Several holds can apply at once, so they form a set. `Attempt.pass_boundary`
 checks `is_blocked` and calls `enqueue`, and `Attempt.pump` calls `admit` once the barrier is open.
 
+A *halt* is the hold that never ends: only the undos of sagas still run, and then the attempt ends. A *cleanup* is code
+such as a `finally` block, for which a cancel may be held back (`shield.py`).
+
 A blocked branch waits in one of these places. When it is resumed, it checks the barrier again.
 
     what blocks the branch                    where it waits          what resumes it
@@ -127,6 +130,7 @@ class StartBarrier:
 
         A timeout holds the attempt as soon as it is due, even before the worker has recorded it.
         """
+        # `hold_reason_of` sees only a recorded timeout. The second test finds one that is due.
         state = self._claim.state
         previous_hold = self._state_hold
         self._state_hold = hold_reason_of(state)
@@ -156,6 +160,7 @@ class StartBarrier:
         return "halt" in self.holds
 
     def _is_blocked_by_halt(self, branch: Branch) -> bool:
+        """Return whether the attempt is halted, and the branch is not the one that runs a saga's undos."""
         return self.is_halted and not branch.rolls_back
 
     def set_interrupted(self, is_interrupted: bool) -> None:
@@ -190,11 +195,13 @@ class StartBarrier:
         # Every step gets here, so the attempts without holds skip the three calls.
         if self.holds and (not self.is_open or self._awaits_cancel(branch) or self._is_blocked_by_halt(branch)):
             return True
+        # The run has left this worker, or the replay is not over.
         if self._claim.is_over or not self._cursor.is_caught_up:
             return True
         if self._waits_by_predicate and self._predicate_waits_for(branch) is not None:
             return True
-        # `may_be_stopped` means that a sibling's failure is recorded, and is about to stop the group.
+        # Only the root has no group. `is_stopped` means that a sibling has failed or won a race, and `may_be_stopped`
+        # that such a failure is recorded but not delivered yet.
         return branch.group is not None and (branch.is_stopped or branch.may_be_stopped)
 
     def block_matching(self, predicate: Callable[[Branch], bool]) -> None:

@@ -4,14 +4,17 @@ Workflow code does not wait for its writes. They go to the store's `Writer`, whi
 is one *round*. Only an effect waits, in `Attempt.pass_boundary`, for the writes that the code has *seen*, which means
 that it may have acted on them.
 
-To track that, each *critical* write gets the next *commit number*, and an effect may start once `WriteBuffer.durable`
-has reached `WriteBuffer.seen`. A write that is not critical keeps the number of the previous write, so nothing waits
-for it.
+To track that, each write gets the next *commit number*, which counts this attempt's writes, and not the store's
+transactions. An effect may start once `WriteBuffer.durable` has reached `WriteBuffer.seen`. The exception is a record
+that is not *critical*, such as some markers: it keeps the number of the previous write, so nothing waits for it.
 
 For example, two branches record the results of their steps as commits 4 and 5, and only the first has received its
 result. Then `seen` is 4, and that branch's next step starts when commit 4 is durable, without waiting for commit 5.
 
 Consecutive records share one write, the *open write*, until its round is sent or something else is queued behind it.
+
+A write takes this path: `append`, `send` or `transact` queues it with `_put`. The writer calls `Write.run` in its
+transaction, and `Write.finished` after the commit. `on_finished` then resumes the branches that waited for it.
 """
 
 from __future__ import annotations
@@ -82,11 +85,11 @@ class WriteBuffer:
 
     Attributes:
         seen: the newest commit number that the code depends on. No effect starts before that write is durable.
-        durable: the commit number of the newest write that has finished.
+        durable: the commit number of the newest write that has finished, whether it was committed or rejected.
         is_broken: the store has failed on a write, so every later write is rejected.
         retrying: the last failure among the steps that are retrying; empty if no step is. Records carry it to the run's
             state.
-        deferred: by key, the writes that wait until the code is known to match the journal.
+        deferred: the writes that wait until the replay has caught up, by the key given to `defer`; None if there are none.
     """
 
     retrying: tuple[c.FailedTry, ...] = ()
@@ -184,9 +187,12 @@ class WriteBuffer:
                     write()
 
     def append(self, entry: c.Entry, critical: bool, is_seen: bool) -> int:
-        """Queue a journal record, and return its commit number. `Journal.record` explains the arguments.
+        """Queue a journal record for `Journal.record`, and return its commit number.
 
-        Consecutive records of one round share a single write.
+        Args:
+            entry: the record. If it is a step's outcome, the step no longer counts as retrying.
+            critical: whether effects have to wait until the record is durable, once the code has seen it.
+            is_seen: whether the code sees the record at once. If not, the caller calls `mark_seen` when it does.
         """
         if self.retrying and entry.type in OUTCOME_EVENTS:
             self.set_retrying(entry.position, None)
@@ -288,6 +294,7 @@ class WriteBuffer:
         if is_seen:
             self.seen = self._last_number
         self._open_write = None  # Later records must follow this write, so they cannot join an earlier one.
+        # A lazy write is sent one loop iteration later, so that what follows can share its round.
         self._writer.put(operation, lazy=not critical)
 
     def on_finished(self, operation: Write) -> None:
@@ -317,5 +324,5 @@ class WriteBuffer:
         """
         # This must be a note and not a record: the attempt may still own the run, and a record would become the step's
         # outcome.
-        key, note = self.claim.key, c.Note(LATE_RESULT, late_result_text(entry, self.claim.epoch), name=entry.name)
-        self._writer.execute_nowait(lambda transaction: transaction.apply(key, note))
+        run_key, note = self.claim.key, c.Note(LATE_RESULT, late_result_text(entry, self.claim.epoch), name=entry.name)
+        self._writer.execute_nowait(lambda transaction: transaction.apply(run_key, note))

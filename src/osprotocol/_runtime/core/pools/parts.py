@@ -2,20 +2,25 @@
 
 A *part* is a JSON value that a step sends with `current_step().send`, such as a chunk of a model's answer. Parts are
 too many for the journal, so they go to the table ``parts``, and are deleted soon after their try has ended. A workflow
-with ``keep_stream`` also stores them for good, as *segments* in ``kept_parts``. `StepParts` buffers the parts of one
-try, and `LiveParts` writes the buffers of all steps of the worker in shared commits.
+with ``keep_stream`` also has a *kept stream*: the same parts, stored for good as *segments* in ``kept_parts``.
 
-Parts are numbered within their run, and a skipped number tells readers that parts were dropped. Two kinds of rows have
-no parts. An *end marker* (data None) ends a try. A *reset* (data ``[]``) has the number of another try, which makes
-readers discard the step's earlier parts. A *draft* is any object under which an agent's adapter sends parts that it may
-withdraw later.
-
-The life of a try's parts, as `running_steps.py` drives it:
+`StepParts` buffers the parts of one try, and is what a variable named `step` holds here. `LiveParts` writes the buffers
+of all steps of the worker in shared commits. `running_steps.py` drives both:
 
 1. `StepParts.add` buffers a part, in any thread, and `LiveParts.schedule_write` sets a timer.
 2. `LiveParts._take` turns the buffer into rows of a `_PartsBatch`, which the writer commits.
 3. `LiveParts.end` or `discard` takes the rest. `store_end_markers` follows, behind the step's outcome.
 4. `_schedule_deletion` removes the rows once readers have had time for them.
+
+Parts are numbered within their run, separately in each table. Readers (`_engine/views/parts.py` and `stream.py`) see:
+
+    what is stored                        what it tells them
+    a skipped number                      parts were dropped
+    an *end marker*, with data None       the try has ended
+    a *reset*, with data ``[]``           another try has begun, so discard the step's earlier parts
+
+An agent's adapter may send parts under a *draft*, which is any object, to withdraw them later. Readers then get a
+reset, and the other parts again.
 """
 
 from __future__ import annotations
@@ -127,9 +132,10 @@ class StepParts:
     oldest parts are dropped. An instance without parts also serves to address a marker to a step.
 
     Attributes:
+        run: the claim on the step's run. `run.is_over` means that this worker has released or lost the run.
         attempt: the number of the try.
         sent: how many parts the try has sent so far.
-        taken: the value of `sent` at the last `take`.
+        taken: the value of `sent` at the last `take`, from which the next `take` can tell that parts were dropped.
         is_kept: the run keeps its stream, so the buffer is bounded by `KEPT_STREAM_BYTES` instead.
         history: the latest parts, whether buffered or stored, for sending them again without a withdrawn draft. It is
             unrelated to the journal's history.
@@ -150,7 +156,10 @@ class StepParts:
         self.history = SentParts()
 
     def add(self, part: bytes, draft: object = None) -> bool:
-        """Buffer a part, unless the try has ended. Return True if no other part is waiting for a write."""
+        """Buffer a part, and return whether the caller must schedule a write.
+
+        That is so if no other part is waiting. After the try has ended, the part is dropped.
+        """
         with self._lock:
             if self._is_over:
                 return False
@@ -172,11 +181,12 @@ class StepParts:
             return self.history.forget(draft)
 
     def copy_for_resend(self) -> StepParts:
-        """Return a new buffer that takes over `history`, and holds all its parts for sending again.
+        """Return a new buffer with all parts of `history`, for sending them again, and move `history` to that buffer.
 
         The caller must make sure that no part is added meanwhile.
         """
         replacement = StepParts(self.journal, self.name, self.position, self.attempt)
+        # The parts that cannot be sent again still count, so that readers see a gap.
         replacement.sent = self.history.dropped
         for part in self.history:
             replacement.add(part.json)
@@ -317,8 +327,8 @@ class LiveParts:
     All steps share a commit, and a step that sends nothing costs none. All methods run on the event loop.
 
     Attributes:
-        run_by_wakeup: the wakeup event of each reader in this process, with the key of the run that it follows. The
-            event is set when more parts of that run are stored.
+        run_by_wakeup: the wakeup event of each reader in this process, with the key of the run that it follows.
+            `_engine/views/parts.py` adds and removes the entries. The event is set when more parts are stored.
         ended: the tries whose end markers have yet to be stored, by run key and position.
         _next_number_by_run: the next part number of each run in ``parts``.
         _next_kept_number_by_run: the same for ``kept_parts``.
@@ -351,9 +361,9 @@ class LiveParts:
         self._errors = ErrorLog()
 
     def begin(self, step: StepParts) -> None:
-        """Store a reset in a kept stream for a try that may not be the step's first.
+        """At the beginning of a try whose run keeps its stream, store a reset if an earlier try may have sent parts.
 
-        Readers then discard the parts of the earlier try, even if this try sends nothing.
+        Readers then discard those parts, even if this try sends nothing.
         """
         if step.attempt > 1 or step.run.epoch > 1:  # An earlier claim may have begun the step too.
             self._keep(step, [_RESET])
@@ -370,6 +380,7 @@ class LiveParts:
             self._write_timer = self._loop.call_later(wait_s, self._store)
 
     def _store(self) -> None:
+        """Move the parts of all pending buffers into the next batch. The write timer calls this."""
         self._write_timer = None
         steps, self._pending_buffers = self._pending_buffers, {}
         for step in steps:
@@ -377,7 +388,10 @@ class LiveParts:
                 self._take(step)
 
     def _take(self, step: StepParts, *, is_over: bool = False) -> None:
-        """Move the buffered parts of a try into the next batch, and into the kept stream if the run has one."""
+        """Move the buffered parts of a try into the next batch, and into the kept stream if the run has one.
+
+        `is_over` says that these are the try's last parts.
+        """
         # Store the end marker of an earlier try first. After these parts, it would end this try.
         if (step.run.key, step.position) in self.ended:
             self.store_end_markers()
@@ -422,14 +436,15 @@ class LiveParts:
         compacts = ends_try or uncompacted_bytes > _COMPACT_AFTER_BYTES
         self._uncompacted_bytes_by_run[run] = 0 if compacts else uncompacted_bytes
 
-        def done(operation: Operation) -> None:
+        def on_committed(operation: Operation) -> None:
             if operation.error is not None:
+                # Give the run up, so that the step's outcome is not stored without its parts.
                 run.lose(operation.error)
             self._wake({run.key})
 
         if not run.is_over:
             write = partial(kept_parts.append, key=run.key, epoch=run.epoch, segments=segments, compacts=compacts)
-            step.write_buffer.transact(write, done)
+            step.write_buffer.transact(write, on_committed)
 
     def _allocate_row(self, step: StepParts, sent_before: int, part_count: int, data: str | None) -> PartsRow:
         """Return a row for the next `part_count` parts of a try, and allocate their numbers. A marker counts as one."""
@@ -443,9 +458,11 @@ class LiveParts:
         self._pending_buffers.pop(step, None)
         if step.run.is_over:  # no end marker is needed: readers see that the run has left this worker
             step.take(is_over=True)
+            # This row is never stored. Its number is the bound up to which the try's rows are deleted.
             self._schedule_deletion(step, self._allocate_row(step, sent_before=0, part_count=1, data=None))
             return
         self._take(step, is_over=True)
+        # One callback stores all markers. It runs after the caller has queued the step's outcome.
         if not self.ended:
             self._loop.call_soon(self.store_end_markers)
         self.ended[step.run.key, step.position] = step
@@ -470,8 +487,8 @@ class LiveParts:
     def store_end_markers(self) -> None:
         """Store the pending end markers.
 
-        They must precede the end of the run, because a reader that redacts secrets holds back the last text of a try
-        until it sees the marker.
+        `_engine/worker/completer.py` also calls this before a run ends, because a reader that redacts secrets holds
+        back the last text of a try until it sees the marker.
         """
         self._batch = None  # start a new batch, since the current one may be queued before the steps' outcomes
         ended, self.ended = self.ended, {}
@@ -539,7 +556,8 @@ class LiveParts:
         self._store_soon()
         self._wake({row.run for row in batch.rows})
 
-    def _wake(self, runs: set[int]) -> None:
-        for wakeup, run in self.run_by_wakeup.items():
-            if run in runs:
+    def _wake(self, run_keys: set[int]) -> None:
+        """Wake this process's readers of the runs with these keys."""
+        for wakeup, run_key in self.run_by_wakeup.items():
+            if run_key in run_keys:
                 wakeup.set()

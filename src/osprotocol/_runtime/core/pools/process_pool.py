@@ -1,11 +1,17 @@
 """`StepProcesses`: the pool of processes in which a worker executes steps with ``process=True``.
 
 The pool has up to one process for each core, and starts them on demand. Unlike a `ProcessPoolExecutor`, it can kill a
-single call, together with everything that the call has started. A `ProcessSession` is the worker's handle on one
-process.
+single call, together with everything that the call has started. A *session* (`ProcessSession` in `session.py`) is the
+worker's handle on one process.
 
-A process ends in one of two ways. It is *retired* when it has no call: it exits normally, and is killed only if that
-takes too long. Or it is *stopped* or killed during a call, whose outcome then does not count.
+A step that has one of the `slots` calls `take`, executes its function in the session, and calls `release`; see
+`operations/steps/process.py`. A worker that stops calls `drain`, `stop_steps_of` and `close`, in that order.
+
+A process ends in one of three ways. After the last two, the outcome of its call does not count:
+
+- *Retired*, when it has no call: it exits normally, and is killed only if that takes too long.
+- *Stopped*: an exception interrupts its function, which gets a moment to clean up before the process is killed.
+- *Killed* at once.
 """
 
 from __future__ import annotations
@@ -61,6 +67,9 @@ class StepProcesses:
         max_calls_per_process: the number of calls after which a process is replaced; None for never.
         grace_s: the worker's grace period for a shutdown.
         is_sure_of_no_sigterm: returns True if the worker has received no SIGTERM, and would have noticed one at once.
+            `_engine/signals.py` sets it. The default is never sure.
+        _idle: the processes without a call, the most recently used last.
+        _retired: the retired processes that may not have exited yet, for `close` to wait for.
     """
 
     def __init__(self) -> None:
@@ -92,6 +101,7 @@ class StepProcesses:
     def release(self, branch: Branch) -> None:
         """Return a branch's process to the pool after its call, or close the process if it must not be reused."""
         session = self.session_by_branch.pop(branch)
+        # `process.ended` is a future that is done once the process has died.
         if session.is_stopped or session.process.ended.done():
             session.process.close()
         elif session.call_count == self.max_calls_per_process or session.has_sigterm or self._is_draining:
@@ -129,6 +139,7 @@ class StepProcesses:
         asyncio.get_running_loop().call_later(STOP_NOTICE_S, self._terminate_if_alone, session)
 
     def _terminate_if_alone(self, session: ProcessSession) -> None:
+        """Terminate a step process if the worker has still received no SIGTERM of its own."""
         if self.is_sure_of_no_sigterm():
             session.process.terminate()
 
@@ -146,12 +157,14 @@ class StepProcesses:
         for barrier in barriers:
             for session in self._sessions_of(barrier.scheduler.branches):
                 barrier.hold("shutdown")
+                # Like `stop`, but the step keeps waiting, and so records no failure.
                 session.withhold()
                 exits.append(asyncio.wrap_future(session.process.ended))
         if exits:
             await asyncio.wait(exits, timeout=timeout_s)
 
     def _sessions_of(self, tasks: Container[object]) -> list[ProcessSession]:
+        """Return the sessions that are taken by the branches with these asyncio tasks."""
         return [session for branch, session in self.session_by_branch.items() if branch.task in tasks]
 
     def kill_steps(self, tasks: Container[object]) -> None:
@@ -159,7 +172,7 @@ class StepProcesses:
         _kill(self._sessions_of(tasks))
 
     def stop_losers(self) -> None:
-        """Stop the processes of the steps that have lost a race."""
+        """Stop the processes of the steps that have lost a `ctx.first`."""
         for branch, session in self.session_by_branch.items():
             if branch.has_lost:
                 session.stop()

@@ -84,7 +84,10 @@ _parts_lock = threading.RLock()
 
 
 class ExecutingCall(Protocol):
-    """What a running step needs of its `StepCall`, which is defined in a layer above this module."""
+    """What a running step needs of its `StepCall`, which is defined in a layer above this module.
+
+    `key` is the idempotency key to store; None if that derives from the position. `idempotency_key` is never None.
+    """
 
     definition: StepDefinition
     key: str | None
@@ -159,18 +162,18 @@ class RunningStep(CurrentStep):
         run: the claim on the step's run. `run.is_over` means that this worker has released or lost the run.
         ref: the step's name and position.
         attempt: the number of the try, from 1. It is unrelated to the class `Attempt`.
-        call: the function, its positional arguments and its keyword arguments.
+        call: the user's function, its positional arguments and its keyword arguments. Compare `_step_call`.
         progress: the progress that the function has reported last; None if it has reported none.
         recorded_progress: the progress that the journal has; `_UNRECORDED` if the journal does not have the step.
         parts: the buffer of the parts that the function streams; None until it sends a part.
-        awaited: the ids of the runs that the function is waiting for, as an ordered set.
+        awaited: the ids of the runs that the function is waiting for, as an ordered set, for finding deadlocks.
         slots: the pool in which the try holds a slot; None on the event loop.
         returned_at: when the function returned or raised in its thread or process, for the timeout to compare.
-        active_at: when the function last saved a checkpoint or reported progress; 0 if it has done neither.
+        active_at: when the function last saved a checkpoint or reported progress, for the idle timeout; 0 if never.
         timeout_error: the error to raise, once the timeout or idle timeout has expired.
         is_stopped: `stop` has been called.
         _step_call: the `ctx.step` call that this try belongs to. It outlasts the try, and holds the checkpoints.
-        _find_key: what `use_keys` was given; None outside of agents.
+        _find_key: returns the idempotency key of an agent's current tool call; None outside of agents.
         _spent: what the function has spent so far. `end` records it.
         _cancelled: the stop signal, which is created on first use.
         _is_over: the try has ended, although an abandoned thread may still be executing the function.
@@ -227,10 +230,12 @@ class RunningStep(CurrentStep):
 
     @property
     def _labels(self) -> str:
+        """The stored text of the run's labels."""
         return self.run.state.labels
 
     @property
     def _starters(self) -> tuple[str, ...]:
+        """The people who started, retried or forked the run, the latest first."""
         return parse_policy(self.run.state.policy).starters
 
     @property
@@ -244,6 +249,7 @@ class RunningStep(CurrentStep):
         self._find_key = find_key
 
     def callback_url(self, name: str) -> str:
+        # A retry has the `key_root_id` of its source, and so gets the same URL.
         worker, root_id = self.run.owner, self.run.state.key_root_id
         name = check_name(name, "message name")
         url: Future[str] = Future()
@@ -304,7 +310,7 @@ class RunningStep(CurrentStep):
 
     @property
     def is_told_to_stop(self) -> bool:
-        """Whether the stop signal is set, whether or not the function has checked it."""
+        """Whether the stop signal is set, whether or not the function has checked it; compare `has_seen_stop`."""
         return self._cancelled is not None and threading.Event.is_set(self._cancelled)
 
     @property
@@ -314,9 +320,10 @@ class RunningStep(CurrentStep):
 
     @contextmanager
     def sharing_stop_signal(self) -> Iterator[None]:
-        """Pin the current stop signal for the code in the block, and for the threads that inherit its context.
+        """Pin the current stop signal: the block, and threads that inherit its context, keep seeing that signal.
 
-        `stop_shared_signal` then stops that code, but not what follows. This is how one call within a step times out.
+        `operations/steps/call_timeouts.py` wraps one call within a step in this block, and calls `stop_shared_signal`
+        if the call times out. That stops the call, but not what follows it.
         """
         token = _pinned_signal.set(_PinnedSignal(self, self.cancelled))
         try:
@@ -364,7 +371,7 @@ class RunningStep(CurrentStep):
         return is_wrapper and not self._has_warned_of_direct_call
 
     def watch_limited_calls(self, guard: Callable[[str, Limit], None]) -> None:
-        """Call `guard` with the name and limit of each limited step that the function calls as a plain function."""
+        """Call `guard` instead of warning, whenever the function calls a step with a limit as a plain function."""
         self.on_limited_call = guard
 
     def _note_limited_call(self, name: str, limit: Limit) -> None:
@@ -435,6 +442,7 @@ class RunningStep(CurrentStep):
         with _end_lock:
             if self._is_over or self._is_run_leaving or self.run.is_over:
                 return False
+            # The empty dict says that no earlier try has left a checkpoint.
             checkpoints = self._step_call.checkpoints or self._step_call.begin_checkpoints({})
             checkpoints.save(call_key, json)
         self.active_at = self.run.owner.clock.now()
@@ -490,8 +498,8 @@ class RunningStep(CurrentStep):
 
     def _record_late(self, spent: _Spent) -> None:
         """Record spending after the try or its claim has ended. A `Note` is accepted whichever worker owns the run."""
-        key, note = self.run.key, c.Note(SPENT, encode(spending_data(*spent)), self.position, self.name)
-        self.run.owner.writer.execute_nowait(lambda transaction: transaction.apply(key, note))
+        run_key, note = self.run.key, c.Note(SPENT, encode(spending_data(*spent)), self.position, self.name)
+        self.run.owner.writer.execute_nowait(lambda transaction: transaction.apply(run_key, note))
 
     # ------------------------------------------------------------ streamed parts
 
@@ -504,9 +512,11 @@ class RunningStep(CurrentStep):
         A `draft` is any object under which an agent's adapter groups parts, so that `withdraw` can take them back.
         """
         with _parts_lock:
+            # `ref` unpacks to the step's name and position.
             self.parts = self.parts or StepParts(self.journal, *self.ref, self.attempt)
-            is_first = self.parts.add(part, draft)
-        if is_first:
+            needs_write = self.parts.add(part, draft)
+        # Only the first part of a buffer schedules a write, which takes the later parts along.
+        if needs_write:
             self.run.owner.on_loop(self._steps.schedule_parts, self)
 
     def withdraw(self, draft: object) -> None:

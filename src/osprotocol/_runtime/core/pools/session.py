@@ -1,15 +1,20 @@
 """`ProcessSession`: the worker's handle on one process that executes steps with ``process=True``.
 
-The worker sends the process one `CallRequest` at a time. The process replies with *events*, which are tuples of a kind,
-the number of the call, and details. ``began`` marks the start of the function, and ``returned`` or ``raised`` its end.
-The other events forward log records and what the function does with `current_step()`. `_runtime/processes/messages.py`
-defines these messages.
+The worker sends the process one `CallRequest` at a time. The process (`_runtime/processes/child.py`) replies with
+*events*, which are tuples of a kind, the number of the call, and details. ``began`` marks the start of the function,
+and ``returned`` or ``raised`` its end. The other events forward log records and what the function does with
+`current_step()`. `_runtime/processes/messages.py` defines these messages.
 
-`process_pool.py` owns the sessions. It may call `load`, and then `call` any number of times, until the session is
-stopped. `stop` interrupts the function and then ends the process, `withhold` also keeps the call from returning, and
-`kill` ends the process at once. A stopped session is never used again.
+A step takes a session from `process_pool.py`, may call `load`, and then calls `call`. Later steps reuse the session,
+unless it was stopped in one of these ways:
 
-Events arrive on a reader thread of the process's `StepProcess`. The methods in the last section run on that thread.
+    method     the function                     a pending `call`
+    stop       is interrupted, then killed      returns None once the process has died
+    withhold   is interrupted, then killed      does not return until it is cancelled
+    kill       is killed at once                returns None once the process has died
+
+Events arrive on a reader thread of the process's `StepProcess`. The methods in the last section run on that thread, and
+all others on the event loop, unless their callers say otherwise.
 """
 
 from __future__ import annotations
@@ -69,7 +74,8 @@ class ProcessSession:
         call_count: how many calls the process has been given.
         loaded_steps: the names of the steps for which `load` has succeeded.
         _is_executing: the function is running now. The reader thread sets this, ahead of the event loop.
-        _outcome: the future for the last event of the current request.
+        _outcome: the future for the last event of the current request; None between requests.
+        _receiver_by_call: where the events of the latest calls go, by the number of the call.
     """
 
     def __init__(self, target: Target | None, on_sigterm: Callable[[ProcessSession], None]) -> None:
@@ -82,6 +88,7 @@ class ProcessSession:
         self._receiver_by_call: dict[int, _Receiver] = {}
         self._outcome: asyncio.Future[ProcessEvent | None] | None = None
         self._on_begin: Callable[[], None] | None = None
+        # The second callback reports a SIGTERM. If the process dies, `_finish` gets None in place of an event.
         self.process = StepProcess(self._on_event, lambda: self._on_loop(on_sigterm, self))
         self.process.ended.add_done_callback(lambda _: self._on_loop(self._finish, None))
 
@@ -155,7 +162,7 @@ class ProcessSession:
                 self.is_used = True
 
     async def _exchange(self, request: CallRequest, step: RunningStep | None) -> ProcessEvent | None:
-        """Send a request, and return its last event; None if the process has died."""
+        """Send a request, and return its last event; None if the process has died. `step` is None for `load`."""
         self._outcome = self._loop.create_future()
         try:
             if self.process.ended.done():
@@ -164,6 +171,8 @@ class ProcessSession:
             return await self._outcome
         except (asyncio.CancelledError, OSError):
             self._on_begin = None
+            # After a timeout, the function gets the timeout's error. Otherwise that is None, and it gets a
+            # `CancelledError`.
             self.stop(None if step is None else step.timeout_error)
             # The step must not continue beside whatever follows it, so wait for the process, even if cancelled again.
             while not self.process.ended.done():
@@ -219,6 +228,7 @@ class ProcessSession:
     # ------------------------------------------------------ on the process's thread
 
     def _on_loop(self, function: Callable[..., None], *args: Any) -> None:
+        """Schedule a function on the event loop, from any thread."""
         with suppress(RuntimeError):  # the loop is closed, so nobody waits
             self._loop.call_soon_threadsafe(function, *args)
 
@@ -232,8 +242,10 @@ class ProcessSession:
         elif kind in ("returned", "raised"):
             self._is_executing = False
             if receiver is not None:
+                # Note the time here, so that a busy event loop cannot make the function miss its timeout.
                 receiver.step._note_return()
             if self.is_stopped:
+                # PLACEHOLDER
                 self.process.kill()
             self._on_loop(self._finish, event)
         elif kind == "record":  # a record of `logging`
@@ -291,6 +303,7 @@ def _environment() -> Environment:
         directory = os.getcwd()
     except FileNotFoundError:
         directory = None
+    # The empty name stands for the root logger.
     level_by_logger[""] = root.level
     return Environment(
         directory=directory,

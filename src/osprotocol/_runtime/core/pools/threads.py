@@ -8,7 +8,9 @@ The pool is also tuned for short steps, where switching between threads costs mo
 burst of quick calls, and the event loop gets their results together. Meanwhile a second thread, the *watcher*, only
 checks that the queue keeps moving. If the queue stalls, the watcher gives each waiting call a thread of its own.
 
-A *job* is a submitted call. Each thread is in one of these states:
+`Try` (`operations/steps/step_try.py`) submits the calls, and reports with `abandon` those that it stops waiting for.
+
+A *job* is a submitted call, and the *queue* is `_jobs`. Each thread is in one of these states:
 
     state      where                      counts in   next state
     waking     on its way to `_work`      `_waking`   watching or running, as `_wake` has asked
@@ -63,7 +65,7 @@ class StepThreads(Executor):
     Args:
         concurrency: the worker's concurrency. That many steps execute at once, and that many idle threads are kept, or
             fewer with Django.
-        on_recovered: called when `is_exhausted` becomes False again.
+        on_recovered: called when `is_exhausted` becomes False again, so that the worker can take runs again.
         size: how many steps execute at once, overriding `concurrency` and Django.
 
     Attributes:
@@ -78,6 +80,7 @@ class StepThreads(Executor):
         _is_next_urgent: `hurry_next` has been called since the last `submit`.
         _is_delivery_scheduled: a call of `_deliver_outcomes` is scheduled on the event loop.
         _retiring: the identifiers of the threads that end after their current call.
+        _garbage: collects what those threads leave behind; see `thread_garbage.py`.
     """
 
     def __init__(self, concurrency: int, on_recovered: Callable[[], None], size: int | None = None) -> None:
@@ -175,13 +178,17 @@ class StepThreads(Executor):
             with suppress(Empty):
                 wakeup.get(timeout=_WATCH_INTERVAL_S)  # This is only a sleep: nothing wakes a thread that is not idle.
             # The queue has stalled if it has shrunk by fewer jobs than quick calls would have finished.
+            # With the present constants, that is fewer than five jobs in a millisecond.
             if self._jobs and jobs_before - len(self._jobs) < _WATCH_INTERVAL_S / _QUICK_CALL_S:
                 self._wake_loop()
                 self._wake(for_each=True)
                 return
 
     def _run_jobs(self, wakeup: SimpleQueue[bool]) -> bool:
-        """Run jobs until there are none, or until one retires the thread. Return whether the thread is kept."""
+        """Run jobs until there are none, or until one retires the thread.
+
+        Return True if the thread has joined `_idle`. False ends the thread: it has retired, or enough threads are idle.
+        """
         is_waking = True
         while True:
             with self._lock:
@@ -250,16 +257,19 @@ class StepThreads(Executor):
             thread.join()
 
     def abandon(self, call: asyncio.Future[Any], run_id: str, step: str) -> None:
-        """Count a call that is no longer awaited as abandoned until it ends, and log a warning if that takes long."""
+        """Count a call that is no longer awaited as abandoned until it ends, and log a warning if that takes long.
+
+        `call` is the future from `submit`, and `step` is the name of its step.
+        """
         self.abandoned_step_by_future[call] = step
         call.add_done_callback(self._on_abandoned_ended)
         call.get_loop().call_later(_REPORT_AFTER_S, self._warn_if_still_running, call, run_id, step)
         self._update_exhaustion()
 
     def _on_abandoned_ended(self, call: asyncio.Future[Any]) -> None:
-        step = self.abandoned_step_by_future.pop(call)
-        if step not in self.abandoned_step_by_future.values():
-            self._reported.discard(step)
+        step_name = self.abandoned_step_by_future.pop(call)
+        if step_name not in self.abandoned_step_by_future.values():
+            self._reported.discard(step_name)
         self._update_exhaustion()
 
     def _warn_if_still_running(self, call: asyncio.Future[Any], run_id: str, step: str) -> None:
