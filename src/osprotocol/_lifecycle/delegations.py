@@ -3,9 +3,10 @@
 - An approver *delegates* their own slot. Either of the two can then answer, unless the approver is disabled.
 - An admin *reassigns* a slot. Only the recipient can then answer, even if the approver is disabled.
 
-Both are stored as a `StoredDelegation` in `Rules.handed`, so that the request's approvers still match the code, and
-`eligibility.py` applies them. Both reply with the request's new state. `Eligibility.key` gives all names of one person
-the same key.
+`decide` calls `delegate` and `reassign`. Both store a `StoredDelegation` in the list `Rules.handed`, with the slot's
+owner as `by` and the recipient as `to`. The request's approvers stay unchanged, so that they still match the workflow's
+code; `voter_slot_of` in `eligibility.py` applies the list. Names are compared by `Eligibility.key`, which is the same
+for all names of one person, such as a user name and an address.
 """
 
 from __future__ import annotations
@@ -31,32 +32,36 @@ from osprotocol.errors import InvalidOptionError, NotAnApproverError, RequestClo
 def delegate(transition: Transition, command: Delegate) -> None:
     """Let another person answer on an approver's behalf. This replaces the approver's earlier delegation, if any."""
     request = answerable_request(transition, command, ("approval", "input"))
+    # The request has just expired, and `transition.error` reports that after the commit.
     if request is None:
         return
     check_person(command.to)
+    # Old releases only: in a request of release 0.1, a name with "@" is a person and not a group.
     if request.at_sign != "person":
         check_not_group(command.to)
+    # `answerable_request` also returns a closed approval, if the actor has voted on it.
     if not request.is_open:
         raise RequestClosedError(transition.state.id, request.id, request.status)
     request = escalate_if_due(transition, request)
     _check_may_delegate(transition, request, command)
 
-    key = command.eligibility.key
-    delegator = key(command.by)
-    kept = tuple(
+    person_key = command.eligibility.key
+    delegator = person_key(command.by)
+    other_delegations = tuple(
         delegation
         for delegation in parse_rules(request.rules).handed
-        if delegation.reassigned or key(delegation.by) != delegator
+        if delegation.reassigned or person_key(delegation.by) != delegator
     )
-    recipient_slot = _slot_of_recipient(_with_delegations(request, kept), command)
-    if key(command.to) == delegator:
+    # The recipient must have no slot, and for no other reason than that the request does not name them.
+    recipient_slot = _slot_of_recipient(_with_delegations(request, other_delegations), command)
+    if person_key(command.to) == delegator:
         raise InvalidOptionError("to", "must be another person")
     if isinstance(recipient_slot, VoterSlot):
         raise InvalidOptionError("to", f"{command.to} may answer this already")
     if recipient_slot is not DenialReason.NOT_NAMED:
         raise InvalidOptionError("to", f"{command.to} {recipient_slot.value}")
 
-    request = _with_delegations(request, (*kept, StoredDelegation(command.by, command.to, command.reason)))
+    request = _with_delegations(request, (*other_delegations, StoredDelegation(command.by, command.to, command.reason)))
     _record_change(transition, request, {"by": command.by, "to": command.to, "reason": command.reason})
 
 
@@ -82,16 +87,18 @@ def _check_may_delegate(transition: Transition, request: RequestState, command: 
 def reassign(transition: Transition, command: Reassign) -> None:
     """Move the unused slot of the person `command.old` to another person, or back to the approver who first had it."""
     request = answerable_request(transition, command, ("approval", "input"))
+    # The request has just expired, as in `delegate`.
     if request is None:
         return
-    key = command.eligibility.key
+    person_key = command.eligibility.key
     check_person(command.old)
     check_person(command.to)
     check_not_group(command.to)
     if not request.is_open:
         raise RequestClosedError(transition.state.id, request.id, request.status)
-    if key(command.old) == key(command.to):
+    if person_key(command.old) == person_key(command.to):
         raise InvalidOptionError("to", "must be another person")
+    # The approvers are stored as JSON.
     if request.approvers == "[]":
         raise _open_to_anyone_error(request)
     request = escalate_if_due(transition, request)
@@ -108,7 +115,8 @@ def reassign(transition: Transition, command: Reassign) -> None:
     delegations = tuple(
         delegation for delegation in delegations if not _passes_on(slot, delegation, command.eligibility)
     )
-    returns_to_approver = key(slot.name) == key(command.to)
+    # The slot's earlier entries are gone, so giving it back to its owner needs no new entry.
+    returns_to_approver = person_key(slot.name) == person_key(command.to)
     if not returns_to_approver:
         recipient_slot = _slot_of_recipient(_with_delegations(request, delegations), command)
         if isinstance(recipient_slot, VoterSlot):
@@ -122,8 +130,12 @@ def reassign(transition: Transition, command: Reassign) -> None:
 
 def _is_repeated_by(command: Reassign, delegation: StoredDelegation) -> bool:
     """Return whether a stored entry is the same reassignment as the command, which then changes nothing."""
-    key = command.eligibility.key
-    return delegation.reassigned and key(delegation.by) == key(command.old) and key(delegation.to) == key(command.to)
+    person_key = command.eligibility.key
+    return (
+        delegation.reassigned
+        and person_key(delegation.by) == person_key(command.old)
+        and person_key(delegation.to) == person_key(command.to)
+    )
 
 
 def _passes_on(slot: VoterSlot, delegation: StoredDelegation, eligibility: Eligibility) -> bool:

@@ -1,10 +1,14 @@
 """Edits of an approval's payload: what approvers may change it to, and which version a vote is for.
 
 With ``wait_for_approval(edit=...)``, an approver may approve a changed payload. The request keeps the original in
-`RequestState.payload` and the edit in `RequestState.answer`. Each edit is a new revision with a new digest, and
-discards the earlier votes, so that nobody approves a version that they have not seen.
+`RequestState.payload` and the edit in `RequestState.answer`, both as JSON text. Each edit is a new *revision*, and
+discards the earlier votes, so that nobody approves what they have not seen. A *version* is the text
+``REVISION:DIGEST``.
 
-`Editable` is for the code that asks. The functions are for `decide` and the views, which have only the stored request.
+The file has two halves. The code that asks (`_runtime/operations/requests/approvals.py`, `_client/gates.py`) has the
+Python type: it creates an `Editable`, stores its schema with the request, and reads the result with `approved`. The
+functions have only the stored request: for a vote, `votes.py` calls `without_stale_fields`, `version_meant`, and then
+`with_edit` if the payload differs. The keyword `FROM_TYPE` marks a stored schema that was made from a type.
 """
 
 from __future__ import annotations
@@ -46,7 +50,7 @@ class Editable:
     Args:
         edit: a type, a `TypeAdapter`, or a JSON Schema if there is no type.
         payload: JSON of the payload.
-        original: the payload as the code passed it, before it became JSON.
+        original: the payload as the code passed it, before it became JSON; None if only the JSON is known.
 
     Attributes:
         schema: the JSON Schema of the payload.
@@ -70,8 +74,9 @@ class Editable:
             _check_schema(self.schema)
         self._payload = payload
         self._loaded_original = self.load(payload)
-        # Loading the JSON runs the validators a second time. If that changes a field, keep a copy of the original, so
-        # that `approved` can restore the field.
+        # Loading the JSON runs the validators a second time, so one that adds a tax would add it twice. To detect that,
+        # treat the loaded value as an edit that touches nothing. If a field must be restored, keep a copy of the
+        # original for `approved`; otherwise `_original` is None.
         restored = restore_untouched_fields(self._loaded_original, self._loaded_original, original)
         survives_reload = restored is self._loaded_original  # Nothing had to be restored.
         self._original = None if survives_reload else Copier().copy(original)
@@ -120,10 +125,14 @@ class Editable:
             value = self._codec.load(payload)
         if not (self._contents or self._has_links):
             return value
+        # Pass each plain dict inside the value to `_as_document`.
         return replace_parts(value, lambda cls: cls is dict, self._as_document, _PAYLOAD)
 
     def _as_document(self, part: dict[str, Any], path: str) -> Any:
-        """Return the file or link that a dict stands for, even if the type declares none; else the dict."""
+        """Return the file or link that a dict stands for, even if the type declares none; else the dict.
+
+        `replace_parts` passes `path`, which is not needed here.
+        """
         return file_of(part, self._contents) or (self._has_links and link_of(part)) or part
 
 
@@ -155,6 +164,7 @@ def without_stale_fields(request: RequestState, vote: Vote) -> Vote:
 
     A computed field, such as a total, is out of date once the approver has changed the object that it belongs to.
     """
+    # `vote.value` is the edited payload, if any. The keyword `COMPUTED` is searched for in the schema's text.
     if vote.value is None or request.schema is None or COMPUTED not in request.schema:
         return vote
     schema = decode(request.schema)
@@ -170,10 +180,14 @@ def is_current_payload(request: RequestState, value: str) -> bool:
 
 
 def version_meant(request: RequestState, vote: Vote) -> str | None:
-    """Return the version of the request that a vote is for, in the form of `Vote.seen`; None if any version will do.
+    """Return the version of the request that a vote is for; None if any version will do.
 
-    A vote that includes the current payload needs no version. A vote with neither a payload nor a version means the
-    original, so that nobody approves someone else's edit by accident.
+    `votes.py` rejects the vote as stale unless that version is the current one. The first case that applies counts:
+
+    - The vote includes the current payload: None.
+    - It has no payload and no version, and the request is edited: the original, so that nobody approves someone else's
+      edit by accident.
+    - Otherwise: `vote.seen`, the version that the voter was shown, which may be None.
     """
     if vote.value is not None and is_current_payload(request, vote.value):
         return None
@@ -204,6 +218,7 @@ def with_edit(request: RequestState, value: str) -> RequestState:
         revision=request.revision + 1,
         responses="[]",
         auto_approve=False,
+        # Remove the notice about why an earlier answer was rejected.
         message=with_problem(request.message, None),
     )
 
@@ -223,9 +238,9 @@ def _problems_of_edit(request: RequestState, value: str) -> Problems:
 
 
 def edited_text(before: str | None, after: str, schema: str | None) -> str:
-    """Return the text to store for the edited JSON `after`.
+    """Return the text to store for the edited JSON `after`, given the previous payload `before` and the stored schema.
 
-    An approver sends plain JSON. So the type metadata of the previous version, such as time zones and the classes of
+    An approver sends plain JSON. So the type metadata of the previous payload, such as time zones and the classes of
     union members, is carried over wherever it still applies.
     """
     text = with_notes_of(before, after)
@@ -237,6 +252,7 @@ def edited_text(before: str | None, after: str, schema: str | None) -> str:
         return text
 
     def fits(data: Any, part: Mapping[str, Any]) -> bool:
+        # `part` is the schema of one member of a union. Its references need the definitions of the root.
         return not problems_in(data, with_type_mark({**part, "$defs": root.get("$defs", {})}))
 
     return with_classes_of(before, text, root, fits)

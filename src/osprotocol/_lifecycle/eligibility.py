@@ -1,15 +1,22 @@
-"""Who may answer a request, and on whose behalf. Votes, inputs, the inbox and every button use `voter_slot_of`.
+"""Who may answer a request, and on whose behalf; and whether the votes so far decide an approval.
 
-A *voter slot* is one approver's right to give one answer. The approver can use it, or someone else can for them: a
+The entry points are `voter_slot_of`, which votes, the inbox and every button use, and `verdict_of`.
+
+A *voter slot* is one approver's right to give one answer. Its *owner* can use it, or someone else can for them: a
 *delegate* (chosen for this request), a *deputy* (who covers an absent user), or a person to whom an admin has
 *reassigned* it. Each person answers at most once, and each slot counts once, whoever uses it. A *starter* is someone
-who started, retried or forked the run.
+who started, retried or forked the run. The request's `Rules` (`rules.py`) exclude the people in ``not_by``, and with
+``four_eyes`` the starters; ``handed`` lists delegations and reassignments, each from the owner ``by`` to the person
+``to``.
 
-Names are compared in three forms: `identity` for stored data, `name_key`, which also ignores invisible characters, and
-`Eligibility.key`, which also maps an account's address to its user. So the approvers can list one person under two
-names, such as ``ann`` and ``ann@example.com``. That person has one slot, unless an admin reassigns one of the names.
+Names are compared in three forms, each looser than the one before:
 
-`rules.py` has the exclusions (``not_by``, ``four_eyes``), the delegations and the escalation of a request.
+- `identity` ignores case and outer spaces: ``Ann`` is ``ann``. Stored data is compared this way.
+- `name_key` also ignores invisible characters.
+- `Eligibility.key` also maps an account's address to its user: ``ann@example.com`` is ``ann``.
+
+So the approvers can list one person under two names. That person has one slot, unless an admin reassigns one of the
+names.
 """
 
 from __future__ import annotations
@@ -81,7 +88,7 @@ class Eligibility(NamedTuple):
         deputy_for: the absent users who have this person as their deputy.
         disabled: the users who may no longer answer, so that nobody may answer on their behalf either.
         no_self_approval: the users who may not approve a run that they started, unless the request names them.
-        is_at_user: this person is a user whose name begins with ``@``, which release 0.1 allowed.
+        is_at_user: old releases only: this person is a user of release 0.1 whose name begins with ``@``.
         aliases: (account address, user name) pairs.
         denials: the users who cannot answer even with direct access to the database, each with the reason.
         is_alone: nobody else could approve this person's edit.
@@ -137,8 +144,12 @@ class VoterSlot(NamedTuple):
 class _VoterSlots:
     """The voter slots of one request, for the people whom an `Eligibility` describes.
 
+    `by_name` judges one slot: whether its owner is an approver, is not excluded, and has not used it. `own_slot`,
+    `reassigned_to` and `represented_by` find the slots that a person might use, and pass each to `by_name`. No method
+    changes anything.
+
     Attributes:
-        answers: the request's responses so far.
+        answers: the request's responses so far. In each, ``by`` is who answered; `slot_owner` says for whom.
         reassigned: the entries of `Rules.handed` that are reassignments.
     """
 
@@ -150,6 +161,7 @@ class _VoterSlots:
         self.names_by_person: dict[str, dict[str, str]] = {}
         """For each named approver's key, their spellings among the approvers, by `identity`. Usually there is one."""
         for name in self._approvers:
+            # Groups are left out. Old releases only: with another `at_sign`, "@ann" may be a person.
             if request.at_sign != "group" or not is_group(name):
                 self.names_by_person.setdefault(self._key(name), {})[identity(name)] = name
         self.reassigned = [delegation for delegation in self.rules.handed if delegation.reassigned]
@@ -206,9 +218,10 @@ class _VoterSlots:
                 return DenialReason.OWN_RUN
         if self._is_taken(name, is_reassigned):
             return DenialReason.TAKEN
+        # A request without approvers is open to anyone.
         if not self._approvers or owner in self.names_by_person:
             return VoterSlot(name)
-        if self._request.at_sign == "person":  # A request of release 0.1 has no groups; see `RequestState.at_sign`.
+        if self._request.at_sign == "person":  # Old releases only: a request of release 0.1 has no groups.
             return DenialReason.NOT_NAMED
         for group in filter(is_group, self._approvers):
             if (owner, group_key(group)) in eligibility.memberships:
@@ -216,10 +229,10 @@ class _VoterSlots:
         return DenialReason.NOT_NAMED
 
     def _is_taken(self, name: str, is_reassigned: bool) -> bool:
-        """Return whether a slot has been used.
+        """Return whether the slot of a name has been used. `is_reassigned` is as in `by_name`.
 
-        A person who is listed under two names answers once, unless an admin reassigns one of the names. That name then
-        has a slot of its own.
+        If the approvers are ``ann`` and ``ann@example.com``, an answer under either name uses up both. But once an
+        admin has reassigned ``ann`` to Bob, each name has its own slot, and Bob and Ann can both answer.
         """
         if not self.answers:
             return False
@@ -329,7 +342,7 @@ def required_approvals_of(request: RequestState) -> int:
     is_edited = request.kind == "approval" and request.answer is not None  # An approval's `answer` is its edit.
     if request.required > 1 or not is_edited:
         return request.required
-    # An earlier release let the editor approve alone, and such a request keeps its count.
+    # Old releases only: the editor could approve alone, and such a request keeps its count.
     was_approved_alone = request.status == "approved" and len(decode(request.responses)) == 1
     return 2 if parse_rules(request.rules).four_eyes and not was_approved_alone else 1
 
@@ -407,7 +420,8 @@ def verdict_of(
     rejections = len(counted) - approvals
     if approvals >= required:
         return "approved"
-    # A name that has voted other than through a group is a person, even if it begins with "@".
+    # Old releases only: a name that begins with "@" is a person if `at_sign` says so, or if it has voted other than
+    # through a group.
     people = approvers if at_sign == "person" else [slot_owner(vote) for vote in votes if not vote.get("group")]
     max_approvals = max_approvals_of(approvers, excluded, people)
     is_out_of_reach = max_approvals is not None and max_approvals - rejections < required

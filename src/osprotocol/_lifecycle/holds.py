@@ -1,8 +1,9 @@
 """Holds: the reasons why nothing of a run may begin, and tests for the attention requests that hold a run.
 
-`hold_reason_of` is the one rule for admission under a limit, for a claim, and for the start of a step. An *attention
-request* asks an operator about a problem, which the field ``reason`` of its payload names. A *gate* is an approval or
-input that was opened from outside the run's code.
+`hold_reason_of` is the one rule for admission under a limit, for a claim, and for the start of a step. An open request
+*holds* its run if it has no position (`RequestState.holds_run`). It may be a *gate*, an approval or input that was
+opened from outside the run's code, or an *attention request*, which asks an operator about the problem that the field
+``reason`` of its payload names.
 
 A run's pause or gate reaches its descendants as a stored pause, so each run's own state is enough to decide. Pauses of
 queues and workflows change no run, so the caller looks them up for the run and its ancestors (`_store/pauses.py`).
@@ -52,7 +53,7 @@ def is_overdue(state: RunState) -> bool:
 
 
 def attention_for(state: RunState, reason: str) -> RequestState | None:
-    """Return the attention request that holds a run for this reason, if there is one."""
+    """Return the attention request that holds a run for this reason; None if there is no such request."""
     for request in state.requests:
         if request.holds_run and request.kind == "attention":
             payload = decode_or(request.payload or "{}", dict, {})
@@ -93,8 +94,9 @@ def _is_about(reason: str, kind: str, payload: object) -> bool:
 def request_ids_meant_by(answer: object, payload_by_id: Mapping[str, object]) -> list[str]:
     """Return the ids of the open requests that an answer without a request id may be meant for.
 
-    The hold of a restored backup accepts only ``retry``. So that answer selects the hold, and any other answer selects
-    the other requests. If this leaves none, all ids are returned.
+    `payload_by_id` has the decoded payload of each open request. The request that holds a restored run accepts only
+    ``retry``. So that answer selects it, and any other answer selects the other requests. If this leaves none, all ids
+    are returned.
     """
     restore_hold_ids = [
         request_id

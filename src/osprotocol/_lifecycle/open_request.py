@@ -1,7 +1,10 @@
 """The handler of `OpenRequest`, which opens a question to people or a wait for a message.
 
-A request without a position holds the whole run. Unless it is an attention request (a question from the engine to an
-operator), it also pauses the run's descendants. `close_request.py` closes requests.
+`decide` calls `open_request` with a command that `request_checks.py` has usually built. `votes.py` takes the answers,
+and `close_request.py` closes the request.
+
+A request from the workflow's code has a position. A request without one holds the whole run. It is either an *attention
+request*, a question from the engine to an operator, or a *gate*, which also pauses the run's descendants.
 """
 
 from __future__ import annotations
@@ -35,12 +38,14 @@ def check_open_request_limit(run_id: str, count: int) -> None:
 def open_request(transition: Transition, command: OpenRequest) -> None:
     """Store a new request, and reply with it. A cancelling run may open only attention requests."""
     state = transition.state
+    # A request that does not come from an attempt has no epoch.
     if command.epoch is not None:
         transition.fence(command.epoch)
     if state.is_final or (state.cancel == "cancelling" and command.kind != "attention"):
         raise transition.rejection(f"ask for {command.kind}", "" if state.is_final else "it is ending")
     if state.cancel == "cancelling":
         # The cleanup waits for the answer, without a deadline. An older worker would not wait.
+        # Raising the run's format keeps such workers away.
         transition.require_format(SAFE_RECOVERY)
         transition.set(cancel_deadline=None)
         command = command._replace(prompt=f"{command.prompt} {_advice_while_cancelling(state)}")
@@ -77,12 +82,15 @@ def open_request(transition: Transition, command: OpenRequest) -> None:
         topic=command.topic,
         channels=encode(list(command.channels)),
         rules=encode_rules(rules),
+        # Old releases only: in a run of release 0.1, an approver "@ann" may be a person or a group.
         at_sign="either" if state.is_from_first_release else "group",
         is_from_interrupt=command.is_from_interrupt,
     )
     transition.put_request(request)
     data = request_event_data(request)
+    # `ask_digest` is the fingerprint of the call, for replay. `request.digest` is of what people are shown.
     transition.emit("request.opened", data, command.position, command.kind, digest=command.ask_digest or None)
+    # The worker parks the run in the same commit.
     if command.release:
         transition.set(owner=None, executing=False, wake=0, retrying=None)
     if command.position is None and command.kind != "attention":
@@ -91,6 +99,7 @@ def open_request(transition: Transition, command: OpenRequest) -> None:
 
 
 def _advice_while_cancelling(state: RunState) -> str:
+    """Return the sentence that is added to the prompt of a cancelling run, on how to end the run without an answer."""
     consequence = "" if state.saga is None else f" ({_prices.FORCE_IN_SAGA})"
     return (
         f"The run is cancelling, and its cleanup waits for this; 'osp cancel {state.id} --force' skips it{consequence}."

@@ -1,11 +1,12 @@
 """The handlers that pause and resume a run, and that pass pauses down to its descendants.
 
-Descendants inherit a run's pause. They are also paused while the run has an open *gate*: an approval or input without a
-position, which was opened from outside its code or asks for more budget. An inherited pause has ``run:PARENT_ID`` as
-its `RunState.pause_by`, and only such a pause ends when the parent resumes.
+A run's pause is either a *person's pause* or *inherited* from its parent. Children inherit a pause while their parent
+is paused or has an open *gate*: an approval or input without a position, which was opened from outside its code or asks
+for more budget. An inherited pause has ``run:PARENT_ID`` as its `RunState.pause_by`, and only such a pause ends when
+the parent resumes.
 
-A command with `following` comes from the parent. In a person's command, the store sets `gate_above` if an ancestor has
-an open gate.
+`propagate_pause` sends each child a `Pause` or `Resume` with `following=True`, in the same commit, and the child passes
+it on. In a person's command, the store sets the field `gate_above` to the result of the function of that name.
 """
 
 from __future__ import annotations
@@ -43,6 +44,7 @@ def resume(transition: Transition, command: Resume) -> None:
     one.
     """
     state = transition.state
+    # The parent ends only the pause that was inherited from it.
     if command.following and state.pause_by != command.by:
         return
     if state.is_final or state.pause_at is None:
@@ -58,6 +60,7 @@ def resume(transition: Transition, command: Resume) -> None:
 def propagate_pause(transition: Transition) -> None:
     """Pause or resume the children, after a pause or a gate of the run has begun or ended."""
     state = transition.state
+    # The two counts together are the unfinished children.
     if (state.children_moving or state.children_waiting) and not state.is_final:
         transition.add_followup("children", pause_for_children(state) or Resume(f"run:{state.id}", following=True))
 

@@ -1,8 +1,11 @@
 """Validates the options of requests, builds the commands that open them, and converts an approval to its result.
 
-Workflow code (`ctx.wait_for_approval` and its relatives) and clients that open a gate from outside both use these
-functions, so both get the same checks and store the same requests. The arguments `key`, `epoch` and `position` are
-those of `OpenRequest`; a gate has neither an epoch nor a position.
+Workflow code (`ctx.wait_for_approval` and its relatives) uses these functions, and so do clients that open a *gate*, a
+request from outside the run's code. So both get the same checks and store the same requests.
+
+The three functions named ``..._request`` begin with the same arguments: `key` for the request's new row, the `epoch` of
+the attempt that asks, and the `position` of the call. A gate has None for the last two. `open_request.py` handles the
+commands.
 """
 
 from __future__ import annotations
@@ -64,11 +67,13 @@ def _escalation_problem(config: ApprovalConfig) -> str | None:
 def approval_text(payload: Any, subject: str, role: Role) -> str | None:
     """Return the JSON of an approval's payload, or None without one. File contents travel beside the JSON, not in it.
 
-    `subject` names the value in error messages, and `role` is passed on to `dump_untyped`.
+    `subject` names the value in error messages. `role` is ``editable`` if approvers may change the payload, or
+    ``shown``.
     """
     if payload is None:
         return None
     contents: dict[str, bytes] = {}
+    # Dumping fills `contents` with the bytes of each file in the payload.
     with contents_in(contents):
         text = dump_untyped(payload, subject, role)
     return with_files(text, contents)
@@ -98,7 +103,11 @@ def approval_request(
     on_reject: str = "return",
     editable: Editable | None = None,
 ) -> c.OpenRequest:
-    """Return the command that opens an approval request."""
+    """Return the command that opens an approval request, with `message` as its prompt and the JSON `payload`.
+
+    With ``on_reject="cancel"``, the rejection of a gate cancels the run. Without `editable`, approvers cannot change
+    the payload.
+    """
     return c.OpenRequest(
         epoch=epoch,
         key=key,
@@ -148,13 +157,14 @@ def input_request(
         prompt=prompt,
         payload=None,
         digest=shown_digest(prompt, encode(schema)),
+        # The mark says that a Python type reads the answer, so the schema is checked loosely (`schema.py`).
         schema=encode(with_type_mark(schema)),
         timeout_ms=timeout_ms,
     )
 
 
 def topic_of(name: str, key: str) -> str:
-    """Return the topic of a message with this name and key. Requests wait for messages by their topic."""
+    """Return the *topic* by which a message finds the request that waits for it: its name and its user-chosen key."""
     return encode([name, key])
 
 
@@ -175,16 +185,17 @@ def message_request(
 def approval_of(request: Request) -> Approval:
     """Return the result of a closed approval request."""
     expired = request.status == "expired"
-    last = request.responses[-1] if request.responses and not expired else None
+    deciding_vote = request.responses[-1] if request.responses and not expired else None
     approved = request.status == "approved" or (expired and request.auto_approve_on_timeout)
-    value = {"value": request.payload} if approved and request.schema_ is not None else {}
+    # Only an editable approval has a schema. Its payload is the approved version, edited or not.
+    value_field = {"value": request.payload} if approved and request.schema_ is not None else {}
     return Approval(
         approved=approved,
-        reason=last.reason if last else None,
-        approved_by=last.by if last else None,
+        reason=deciding_vote.reason if deciding_vote else None,
+        approved_by=deciding_vote.by if deciding_vote else None,
         timestamp=request.closed_at or request.opened_at,
         outcome="expired" if expired else ("approved" if request.status == "approved" else "rejected"),
         responses=request.responses,
         run_id=request.run_id,
-        **value,
+        **value_field,
     )

@@ -29,10 +29,9 @@ SCHEDULE_LABEL, TICK_LABEL = "schedule", "scheduled-at"
 DECLARED = "schedule:declared"
 """The `Schedule.set_by` of a schedule that a workflow declares. A person who sets the schedule by hand replaces it."""
 NEWER = " "
-"""Appended to a schedule's stored workflow name once for each format after the first.
-
-Older workers then do not recognize the workflow, and leave the schedule's ticks to newer ones.
-"""
+"""Old releases only: a mark that is appended to a schedule's stored workflow name, once for each format after the
+first. A format (`formats.py`) says what a worker must know to read the schedule's input and options. Older workers do
+not recognize the marked name, and so leave the schedule's ticks to newer ones."""
 
 
 class Tick(NamedTuple):
@@ -51,8 +50,8 @@ class Tick(NamedTuple):
 def tick_of(seed: str, labels: str) -> Tick | None:
     """Return the tick that started a run, given the run's `seed` and `labels`; None if no schedule started it.
 
-    Anybody can set labels, so they count only if the tick's run id equals the seed. Retries and forks inherit the seed,
-    and so have the tick of their source.
+    A run's seed is its id, but retries and forks inherit the seed, and so the tick, of their source. Anybody can set
+    labels, so they count only if the tick's run id equals the seed.
     """
     # Searching the text first avoids parsing the labels of most runs.
     if TICK_LABEL not in labels:
@@ -158,6 +157,7 @@ def ticks_for_trigger(schedule: Schedule, now: int) -> Iterator[Tick]:
     A tick has at most one run, so the instants at which the rule itself is due are left out.
     """
     for at in count(now - now % US_PER_MS, US_PER_MS):  # Labels and HTTP have only milliseconds.
+        # `next_tick` returns a strictly later instant, so this asks whether the rule is due at `at`.
         if schedule.timing.next_tick(at - 1) != at:
             yield Tick(schedule.name, at)
 
@@ -181,8 +181,9 @@ def replace(existing: Schedule | None, new: Schedule, now: int) -> Schedule:
     )
     if (existing.rule, existing.zone) != (new.rule, new.zone):
         return merged.settled(now)
-    is_same = (existing.workflow, existing.input, existing.options) == (new.workflow, new.input, new.options)
-    error = existing.error if is_same else None
+    starts_same_runs = (existing.workflow, existing.input, existing.options) == (new.workflow, new.input, new.options)
+    # The last error may no longer apply once the workflow, input or options have changed.
+    error = existing.error if starts_same_runs else None
     return merged._replace(since=existing.since, settled_at=existing.settled_at, next_at=existing.next_at, error=error)
 
 

@@ -1,11 +1,18 @@
 """Checks JSON values against a JSON Schema, for processes that lack the Python type and for requests without one.
 
-An answer is usually checked by a client or a server that has only the stored schema. If the schema comes from a type,
-the check is loosened to accept whatever pydantic would convert, and the worker's type has the last word. Schemas and
-values come from users, so the work is estimated first (`schema_graph.py`), and a check that would take too long is not
-made. A *part* of a value is any item or field at any depth, or the value itself.
+`problems_in` checks a value, and `problems_of_schema` a schema itself. A check has four stages:
 
-`jsonschema_rs` does the checking. It is imported on first use, and never fetches a reference.
+1. `_compile` rewrites the schema for the library `jsonschema_rs`, which never fetches a reference. A schema that comes
+   from a type is *loosened* to accept whatever pydantic would convert, since the worker's type has the last word.
+2. The work is estimated (`schema_graph.py`), because schemas and values come from users. A check that would take too
+   long is not made.
+3. The validator says whether the value fits, which is fast.
+4. If it does not, `_explain` lists the problems, which is slow. `schema_errors.py` words them, and drops those that do
+   not count at the chosen strictness.
+
+A *part* of a value is any item or field at any depth, or the value itself. The path ``$`` is the whole value.
+`TYPE_FORMAT`, `LINEAR_PATTERN` and `BACKTRACKING_PATTERN` are our own keywords, which replace ``format`` and
+``pattern``.
 """
 
 from __future__ import annotations
@@ -80,14 +87,13 @@ def without_type_mark(schema: Any) -> Any:
 
 
 def problems_in(value: Any, schema: Any, strictness: Strictness = Strictness.WHOLE) -> Problems:
-    """Return what is wrong with a JSON value, as a `shorten_problems` tuple of (path, message) pairs; empty if it fits.
+    """Return what is wrong with a JSON value, as a shortened tuple of (path, message) pairs; empty if it fits.
 
-    `Strictness` (`schema_errors.py`) is ``WHOLE`` for every keyword, ``SHAPE`` for what earlier releases checked, or
-    ``TYPE`` for the shape after pydantic's conversions.
-
-    A schema with the `FROM_TYPE` mark is always checked with `Strictness.TYPE`. A value that is too costly to check is
-    a problem only under `Strictness.WHOLE`; otherwise it passes.
+    `strictness` is ``WHOLE`` for every keyword, ``SHAPE`` for types, fields, bounds and choices, or ``TYPE`` for the
+    shape after pydantic's conversions. A schema with the `FROM_TYPE` mark is always checked with ``TYPE``. A value that
+    is too costly to check is a problem only under ``WHOLE``; otherwise it passes.
     """
+    # In JSON Schema, `false` allows no value, and `true` or an empty schema allows any.
     if schema is False:
         return (("$", "is not allowed"),)
     if not isinstance(schema, dict) or not schema.keys() - {FROM_TYPE}:
@@ -95,7 +101,7 @@ def problems_in(value: Any, schema: Any, strictness: Strictness = Strictness.WHO
     strictness = Strictness.TYPE if schema.get(FROM_TYPE) is True else strictness
     validator, workload, _ = _compile(to_json(schema), is_from_type=strictness is Strictness.TYPE)
     if validator is None:
-        return ()  # Only an earlier release can have stored such a schema, and it did not check values either.
+        return ()  # Old releases only: they stored invalid schemas, and did not check values against them either.
     sizes = sizes_by_depth(value)
     counts = [workload.at_depth(depth) for depth in range(len(sizes))]
     if _total_work(counts, sizes) > _MAX_WORK + _MAX_WORK_PER_PART * sum(sizes):
@@ -117,10 +123,11 @@ def _explain(
     """Return the problems of a value that the validator rejects; empty if none of them counts at this strictness."""
     can_explain = _can_explain(workload, sizes)
     if not can_explain and strictness is Strictness.SHAPE:
-        return ()  # Earlier releases have accepted such payloads, and their runs check them again on replay.
+        return ()  # Old releases only: they accepted such payloads, and their runs check them again on replay.
     # The validator builds all errors before it yields one. So try a sample first: if every row of a long list has the
     # same mistake, the first rows show it.
     sample_problems = _problems_in_sample(value, validator, workload, strictness)
+    # The sample is enough if it has more problems than a message lists, or if the whole value is too costly.
     if len(sample_problems) > MAX_LISTED or (sample_problems and not can_explain):
         return shorten_problems(sample_problems, is_complete=False)
     if not can_explain:
@@ -183,6 +190,7 @@ def _prepare(root: Subschema, *, is_from_type: bool) -> list[tuple[str, str]]:
     for path, schema in all_subschemas:
         problems += _drop_foreign_references(schema, root, path)
     for _, schema in all_subschemas:
+        # Our own keywords count only where this module sets them, so any that came with the schema are removed.
         schema.pop(TYPE_FORMAT, None)
         # Check formats only in a schema with the mark, since only that also says which parts the type converts in its
         # own way.
@@ -251,19 +259,19 @@ def _drop_keyword(root: Subschema, steps: list[str | int]) -> list[str | int]:
     """Remove the innermost keyword or field on a path into the schema, and return its path; empty if there is none."""
     node: Any = root
     innermost_dict = root
-    length = 0  # of the path up to and including the last key of a dict
+    path_length = 0  # of the path up to and including the last key of a dict
     for count, step in enumerate(steps, 1):
         if isinstance(node, dict) and str(step) in node:
             innermost_dict = node
-            length = count
+            path_length = count
             node = node[str(step)]
         elif isinstance(node, list) and isinstance(step, int) and step < len(node):
             node = node[step]
         else:
             break
-    if length:
-        del innermost_dict[str(steps[length - 1])]
-    return steps[:length]
+    if path_length:
+        del innermost_dict[str(steps[path_length - 1])]
+    return steps[:path_length]
 
 
 def _loosen(schema: Subschema) -> None:
@@ -274,6 +282,7 @@ def _loosen(schema: Subschema) -> None:
     if schema.get("uniqueItems") is True:
         schema.pop("maxItems", None)  # A set drops duplicates before pydantic counts its items.
     variants = schema.get("anyOf")
+    # A Decimal is a number or a string, and the string must spell a number.
     if isinstance(variants, list) and any(isinstance(variant, dict) and DECIMAL in variant for variant in variants):
         schema.setdefault("pattern", DECIMAL_PATTERN)
     if schema.get("format") in _TIMES and schema.get("type") == "string":  # pydantic also reads numbers as times.

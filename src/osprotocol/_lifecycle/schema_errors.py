@@ -1,8 +1,12 @@
 """Turns the errors of the JSON Schema validator into (path, message) pairs, such as ``("$.age", "is required")``.
 
-Errors that do not count at the chosen `Strictness` are left out, for example a ``"5"`` that pydantic would convert to
-an `int`. `schema.py` may validate only a `Sample` of a large value, whose long lists and objects are *cut* to their
-first items, so errors that a cut may have caused are left out too.
+`schema.py` calls `problems_from`. An *error* is an object of `jsonschema_rs`: `kind.name` is the violated keyword,
+`instance` the offending *part* of the value, `instance_path` the way to that part, and `evaluation_path` the way
+through the schema to the keyword. A *problem* is one of our pairs.
+
+Two kinds of errors are left out. Some do not count at the chosen `Strictness`, such as a ``"5"`` that pydantic would
+convert to an `int`. Others may come from a *cut*: of a large value, `schema.py` may validate only a `Sample`, whose
+long lists and objects are cut to their first items.
 """
 
 from __future__ import annotations
@@ -114,17 +118,18 @@ def _may_come_from_cut(error: Error, path: str, cut_paths: Collection[str]) -> b
 
 def _problems(error: Error, path: str, strictness: Strictness, cut_paths: Collection[str]) -> Iterator[tuple[str, str]]:
     """Yield the problems for one error. If no alternative of a union fits, report the one that comes closest."""
-    name, facts = error.kind.name, error.kind.as_dict()
+    keyword, details = error.kind.name, error.kind.as_dict()
     # For "anyOf" and "oneOf", the context has a list of errors for each alternative. A fitting one has an empty list.
-    if "context" in facts and all(options := error.kind.context):  # type: ignore[attr-defined]
+    if "context" in details and all(options := error.kind.context):  # type: ignore[attr-defined]
         problems_by_option = [list(problems_from(option, strictness, cut_paths)) for option in options]
+        # An alternative none of whose errors count fits after all, and the union then has no problem.
         if all(problems_by_option):
             closest = min(problems_by_option, key=lambda problems: _distance(problems, path))
             # The caller counts the problems of a sample, so it needs them all.
             yield from closest if cut_paths else closest[:1]
     # A value that fits several alternatives of "oneOf" is an error only in the strictest check.
-    elif name != "oneOf" or strictness is Strictness.WHOLE:
-        yield from _problems_of_keyword(error, path, facts)
+    elif keyword != "oneOf" or strictness is Strictness.WHOLE:
+        yield from _problems_of_keyword(error, path, details)
 
 
 def _distance(problems: list[tuple[str, str]], path: str) -> tuple[bool, int]:
@@ -141,25 +146,26 @@ def _with_article(type_name: str) -> str:
     return f"an {type_name}" if type_name[0] in "aio" else f"a {type_name}"
 
 
-def _problems_of_keyword(error: Error, path: str, facts: dict[str, Any]) -> Iterator[tuple[str, str]]:
-    """Yield the wording for the violation of one keyword. `facts` are the validator's details of the error."""
-    name = error.kind.name
-    if name == "type":
-        yield path, "must be " + " or ".join(map(_with_article, sorted(facts["types"])))
-    elif name == "enum":
-        yield path, "must be one of " + ", ".join(map(repr, facts["options"]))
-    elif name == "required":
-        yield f"{path}.{facts['property']}", "is required"
-    elif name in ("additionalProperties", "unevaluatedProperties"):
-        yield from ((f"{path}.{field}", "is not a known field") for field in facts["unexpected"])
-    elif name == "propertyNames":
+def _problems_of_keyword(error: Error, path: str, details: dict[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yield the wording for the violation of one keyword. `details` are the validator's details of the error."""
+    keyword = error.kind.name
+    if keyword == "type":
+        yield path, "must be " + " or ".join(map(_with_article, sorted(details["types"])))
+    elif keyword == "enum":
+        yield path, "must be one of " + ", ".join(map(repr, details["options"]))
+    elif keyword == "required":
+        yield f"{path}.{details['property']}", "is required"
+    elif keyword in ("additionalProperties", "unevaluatedProperties"):
+        yield from ((f"{path}.{field}", "is not a known field") for field in details["unexpected"])
+    elif keyword == "propertyNames":
         yield f"{path}.{error.kind.error.instance}", "is not an allowed name"  # type: ignore[attr-defined]
-    elif name in (LINEAR_PATTERN, BACKTRACKING_PATTERN, TYPE_FORMAT):
-        yield path, facts["message"]
-    elif name in _MESSAGES:
-        yield path, _MESSAGES[name].format(*facts.values())
+    # These are our own keywords for patterns and formats, which word their errors themselves.
+    elif keyword in (LINEAR_PATTERN, BACKTRACKING_PATTERN, TYPE_FORMAT):
+        yield path, details["message"]
+    elif keyword in _MESSAGES:
+        yield path, _MESSAGES[keyword].format(*details.values())
     else:
-        yield path, f"cannot be checked against {name!r} of its schema"
+        yield path, f"cannot be checked against {keyword!r} of its schema"
 
 
 def _is_about_shape(error: Error) -> bool:
@@ -172,17 +178,20 @@ def _is_about_shape(error: Error) -> bool:
 
 def _is_converted(error: Error) -> bool:
     """Return whether pydantic accepts the value anyway: ``"5"`` is an `int`, and 0.1 + 0.2 is a multiple of 0.1."""
-    name, facts, value = error.kind.name, error.kind.as_dict(), error.instance
-    if name == "type":
+    keyword, details, value = error.kind.name, error.kind.as_dict(), error.instance
+    if keyword == "type":
         return any(
-            _converted_or_none(_lax(type_name), value) is not None for type_name in facts["types"] if type_name in _LAX
+            _converted_or_none(_lax(type_name), value) is not None
+            for type_name in details["types"]
+            if type_name in _LAX
         )
-    if name in ("enum", "const"):
-        options = facts["options"] if name == "enum" else [facts["expected_value"]]
+    if keyword in ("enum", "const"):
+        options = details["options"] if keyword == "enum" else [details["expected_value"]]
         numbers = [option for option in options if isinstance(option, int | float)]
         return _converted_or_none(_lax("number"), value) in numbers
-    if name == "multipleOf" and facts["multiple_of"] <= sys.float_info.max:
-        validator = SchemaValidator(core_schema.float_schema(multiple_of=float(facts["multiple_of"])))
+    # A larger integer cannot be converted to a float.
+    if keyword == "multipleOf" and details["multiple_of"] <= sys.float_info.max:
+        validator = SchemaValidator(core_schema.float_schema(multiple_of=float(details["multiple_of"])))
         return _converted_or_none(validator, value) is not None
     return False
 

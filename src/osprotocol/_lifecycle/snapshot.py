@@ -1,7 +1,8 @@
-"""Converts the stored state of runs and requests to the public models `RunSnapshot` and `Request`.
+"""Converts the stored state of runs and requests (`state.py`) to the public models `RunSnapshot` and `Request`.
 
-A stored row may be damaged. Functions with `reads_stored` then raise `CorruptDatabaseError`, and callers can fall back
-on `damaged_run` and `damaged_request`, so that one bad row does not break a whole list.
+The entry points are `snapshot_of` and `request_of`. A stored row may be damaged, and the decorator `reads_stored` turns
+the resulting errors into `CorruptDatabaseError`. Callers can then fall back on `damaged_run` and `damaged_request`, so
+that one bad row does not break a whole list.
 """
 
 from __future__ import annotations
@@ -59,6 +60,7 @@ def waiting_on(state: RunState) -> tuple[Waiting, ...]:
             who=_names(request.approvers),
             until=_datetime_or_none(request.expires_at),
             request_id=request.id,
+            # Only a pause can be unsettled: requested while the run is still executing.
             settled=True,
             prompt=request.prompt,
             run_id=None,
@@ -138,15 +140,19 @@ def snapshot_of(
         idempotency_key=state.idempotency_key,
         parent_id=state.parent_id,
         origin=None if origin is None else _origin_of(origin),
+        # An empty id means that the retry or fork was deleted.
         successor=state.successor or None,
         queue=state.queue,
         worker=worker,
+        # A timeout has an instant while its clock runs, and a remaining time while the clock is stopped.
         timeout_at=_datetime_or_none(times_out_at),
         timeout_left_ms=None if left_us is None else left_us // 1_000,
         spending=None if account.is_empty else Spending(**account._asdict()),
         stuck=stuck,
         retrying=None if state.retrying is None else retrying_of(state),
         created_at=to_datetime(state.created_at),
+        # Before the first attempt, `wake_at` is a delayed start, and `retry_at` the next start that a rate limit
+        # allows.
         start_at=None if state.attempt or state.is_final else _datetime_or_none(state.wake_at or state.retry_at),
         started_at=_datetime_or_none(state.started_at),
         updated_at=to_datetime(state.updated_at),
@@ -163,16 +169,17 @@ def _origin_of(stored: dict[str, Any]) -> Origin:
 @reads_stored
 def retrying_of(state: RunState) -> Retrying | None:
     """Return the public view of a run's last failed try; None if the run is not retrying, or is paused."""
-    if state.pause_at is not None or (current := current_retry_of(state)) is None:
+    if state.pause_at is not None or (failure_series := current_retry_of(state)) is None:
         return None
-    since, failed = current
-    error = failed.data["error"]
+    since, failed_try = failure_series
+    error = failed_try.data["error"]
     return Retrying(
-        step=failed.step,
-        failures=failed.data["attempt"],
+        step=failed_try.step,
+        failures=failed_try.data["attempt"],
         error=ErrorInfo(**{**error, "message": without_run_suffix(error["message"], state.id)}),
         since=to_datetime(since),
-        next_at=to_datetime(failed.until + state.paused_us),
+        # `until` is stored without the run's paused time, so that a pause delays the try.
+        next_at=to_datetime(failed_try.until + state.paused_us),
     )
 
 
@@ -187,6 +194,7 @@ def failure_reason_of(run_id: str, workflow: str, error: str | None) -> Reason:
 
 def damaged_run(state: RunState) -> RunSnapshot:
     """Return a snapshot with the few fields that can still be shown of a run whose row is damaged."""
+    # A damaged row may have values of any type.
     status: Any = state.status
     event: Any = state.event
     return RunSnapshot(
@@ -219,8 +227,10 @@ def damaged_request(state: RequestState, run_id: str, workflow: str) -> Request:
 @reads_stored
 def request_of(state: RequestState, run_id: str, workflow: str) -> Request:
     """Return the public view of a request. For an edited approval, `payload` is the edit."""
+    # Of a large answer, `answer` is only a preview, and `large` says how to read all of it.
     answer, large = preview(state.answer)
     rules = parse_rules(state.rules)
+    # An approval stores an approver's edit of the payload in its column `answer`.
     is_edited = is_changed(state)
     request = Request(
         id=state.id,
@@ -238,6 +248,7 @@ def request_of(state: RequestState, run_id: str, workflow: str) -> Request:
         not_by=rules.not_by,
         four_eyes=rules.four_eyes,
         started_by=rules.starters,
+        # After the escalation, these people are among the approvers.
         escalate_to=() if rules.escalated else rules.escalate_to,
         escalates_at=None if rules.escalated else _datetime_or_none(rules.escalate_at),
         delegations=tuple(Delegation(**delegation._asdict()) for delegation in rules.handed) if rules.handed else (),
@@ -252,15 +263,19 @@ def request_of(state: RequestState, run_id: str, workflow: str) -> Request:
         answer=None if is_edited else answer,
         large=large,
         message=state.message,
+        # A gate is a request that was opened from outside the run's code. The engine's own questions lack a position
+        # too.
         gate=state.position is None and state.kind != "attention" and not is_for_budget(state),
     )
     return _with_private_facts(request, state)
 
 
 def _with_private_facts(request: Request, state: RequestState) -> Request:
-    """Return a new `Request` with its private attributes set: type metadata, and whether it is an interrupt.
+    """Return the request with its private attributes set: type metadata, and whether a graph's ``interrupt()`` asks.
 
-    An *annex* is the type metadata of a stored text, which the decoded `payload` and `answer` have lost.
+    An *annex* is the type metadata of a stored text, which the decoded `payload` and `answer` have lost. The console's
+    form for an edit reads time zones from `_editable_annex`, and `_client/gates.py` restores a gate's result with
+    `_annex`. The `request` that is passed in may be changed too.
     """
     if state.kind == "approval" and state.schema is not None:
         request._editable_annex = metadata_of(payload_of(state))

@@ -1,11 +1,13 @@
 """What a run has spent, its budget, and what people add to that budget.
 
-Steps report their cost in ``step.spent`` events. The totals are stored in the run's `Policy`, and each amount is passed
-up to the parent, so a total includes all descendants. When a budget is used up, the run is held by an input request
-that asks how much to add.
+1. Steps report their cost in ``step.spent`` events. `decide` calls `add_spending`, which adds them to the totals in the
+   run's `Policy` and passes them up to the parent, so a total includes all descendants.
+2. `_runtime/operations/steps/budgets.py` asks `exhausted_budget_of` before a step. If a budget is used up, an input
+   request holds the run and asks how much to add.
+3. `votes.py` passes the answer to `raise_budget`.
 
-A policy counts money in billionths of a US dollar (`PARTS` to the dollar), so that sums are exact. Events and the
-records in this module use dollars.
+A policy, which is stored as JSON in `RunState.policy`, counts money in billionths of a US dollar (`PARTS` to the
+dollar), so that sums are exact. Events, `Account` and `ExhaustedBudget` use dollars.
 """
 
 from __future__ import annotations
@@ -99,6 +101,7 @@ def exhausted_budget_of(state: RunState) -> ExhaustedBudget | None:
             increase = budget * (net_spent // budget)
             # A whole amount stays an int, so that people see "20" and not "20.0".
             proposed = increase // parts_per_unit if increase % parts_per_unit == 0 else increase / parts_per_unit
+            # `spent_text` takes the four fields of `Account`, in their order.
             return ExhaustedBudget(state.id, unit, proposed, spent_text(*account_of(state)), policy.is_budget_final)
     return None
 
@@ -137,7 +140,10 @@ def is_for_budget(request: RequestState) -> bool:
 
 
 def raise_budget(transition: Transition, request: RequestState, answer: float) -> None:
-    """Add the answer to the run's budget. An answer of 0 makes the budget final, and the next step gets an error."""
+    """Add the answer to the run's budget, in the unit that the request names: dollars or tokens.
+
+    An answer of 0 makes the budget final, and the next step gets an error.
+    """
     policy = transition.policy
     if not answer:
         policy = policy._replace(is_budget_final=True)
@@ -158,8 +164,9 @@ def policy_for_child(policy: str, parent_policy: str) -> str:
 def policy_for_successor(policy: str, source_policy: str) -> str:
     """Return the stored policy of a retry or fork, with the spending and the starters of its source.
 
-    What people have added to the budget is kept too, but a decision to add nothing more is not. For a fork, callers
-    pass ``"{}"`` as `source_policy`, so its spending starts at zero.
+    Starters are the people who count as having started a run. What people have added to the budget is kept too, but a
+    decision to add nothing more is not. For a fork, callers pass ``"{}"`` as `source_policy`, so nothing is carried
+    over.
     """
     source = parse_policy(source_policy)
     text = encode_policy(

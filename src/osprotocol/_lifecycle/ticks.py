@@ -2,6 +2,8 @@
 
 A rule is five cron fields, a name such as ``@daily``, or an interval, which is stored as ``every N`` with a number of
 seconds. The library `cronsim` evaluates cron fields. Instants are microseconds since 1970.
+
+`check_rule` turns what a user wrote into a `Rule`. `schedules.py` asks that `Rule` which ticks have passed.
 """
 
 from __future__ import annotations
@@ -59,13 +61,15 @@ class Rule(NamedTuple):
                 tick += interval_us
         from cronsim import CronSim  # Imported here, so that only processes with schedules pay for it.
 
-        last = instant
+        previous_tick = instant
         fields = _CRON_BY_NAME.get(self.text, self.text)
         for moment in CronSim(fields, to_datetime(instant).astimezone(zone_named(self.zone))):
             tick = from_datetime(moment)
-            if tick > last:  # When the clocks go back and an hour repeats, cronsim may return an instant in the past.
+            if (
+                tick > previous_tick
+            ):  # When the clocks go back and an hour repeats, cronsim may return an instant in the past.
                 yield tick
-                last = tick
+                previous_tick = tick
 
     def next_tick(self, instant: int) -> int | None:
         """Return the first tick after an instant; None if there is none."""
@@ -105,6 +109,7 @@ def zone_named(name: str) -> ZoneInfo:
 
 @cache
 def _zone_by_lower_name() -> dict[str, str]:
+    # "Z" is the name of UTC in ISO 8601.
     return {name.lower(): name for name in available_timezones()} | {"z": "UTC"}
 
 
@@ -120,7 +125,7 @@ def rule_text(rule: str | timedelta) -> str:
     """Return a rule as text: a timedelta becomes ``every N``, and a string is returned unchanged.
 
     Raises:
-        InvalidOptionError: an interval is not a whole number of seconds, or is shorter than one.
+        InvalidOptionError: an interval is not a whole number of seconds, or is shorter than a second.
     """
     if not isinstance(rule, timedelta):
         return rule
@@ -177,4 +182,5 @@ def check_rule(text: str, zone: str, now: int) -> Rule:
 def ticks_between(rule: Rule, start: datetime, end: datetime) -> Iterator[int]:
     """Return an iterator over the ticks from `start` to `end`, both included."""
     until = from_datetime(end)
+    # Beginning one microsecond earlier includes a tick at `start` itself.
     return takewhile(lambda tick: tick <= until, rule.ticks_after(from_datetime(start) - 1))

@@ -1,9 +1,19 @@
 """`Transition`, the builder of the `Decision` for one command.
 
-The handler of a command only changes facts, such as an open request, a pause or the owner, and emits events.
-`Transition.decision` then derives the status, whether a worker may claim the run (`ready_at`) and its next timer
-(`due_at`), so that these cannot contradict the facts. In this module, a run is *held* if a pause or an open request
-without a position keeps it from starting anything (`holds.py`). `state.py` describes each field of a run.
+`decide` creates a transition, passes it to the command's handler, and then calls `decision` once. The handler only
+changes facts, such as an open request, a pause or the owner, and emits events. `decision` derives the status, whether a
+worker may claim the run (`ready_at`) and its next timer (`due_at`), so that these cannot contradict the facts.
+
+`state.py` describes each field of a run. The terms that matter here:
+
+- *held*: a pause, or an open request without a position, keeps the run from starting anything (`holds.py`).
+- *woken*: `wake` is the number of an event that the code has yet to process, and otherwise 0. `wake_at` is something
+  else: the end of a sleep, or of a delayed start.
+- *settled*: a requested pause has taken effect, because the run has stopped executing.
+- *active clock*: measures a timeout, and can stop (`active_clock.py`). It has counted `active_us`, and runs since
+  `active_since`.
+- `cancel` is ``asked`` while ``before_cancel`` may still veto the cancel, and ``cancelling`` during the cleanup.
+- `attempt` is 0 until the first claim.
 """
 
 from __future__ import annotations
@@ -152,7 +162,7 @@ class Transition:
             raise FencedError(self.state.id)
 
     def clear_pause(self) -> None:
-        """End a pause, and extend sleeps and retry delays by its duration."""
+        """End a pause, and extend sleeps and retry delays by the time since the pause settled."""
         state = self.state
         paused_us = max(0, self.now - state.pause_settled_at) if state.pause_settled_at is not None else 0
         self.set(
@@ -179,6 +189,7 @@ class Transition:
         self.emit(type, value, status=status, text=text)
         if state.children_moving or state.children_waiting:
             reason = f"the parent run ended {status.value}"
+            # With `following`, a child ignores the command if it does not apply, and does not reject it.
             self.add_followup("children", Cancel(f"run:{state.id}", reason, following=True))
         # The attempt may still be executing, so its epoch ends with the run.
         if state.executing and status is RunStatus.CANCELLED:
@@ -199,6 +210,7 @@ class Transition:
     def decision(self) -> Decision:
         """Compute the derived fields and return the decision."""
         # The row of a final run never changes without an event.
+        # So the state from before the command is returned.
         if not self.events and self.before is not None and self.before.is_final:
             return Decision(self.before, [], [], [], self.reply, self.error)
         state = self.state
@@ -229,6 +241,8 @@ class Transition:
         update_active_clock(state, self.before, status, self.now)
         state.status = status
 
+        # Workers claim runs in the order of `ready_at`, which `head_start` moves forward. A run that is already ready
+        # keeps its value.
         if is_in_memory or not _is_ready(state, is_held):
             state.ready_at = None
         elif not state.ready_at:
@@ -295,7 +309,7 @@ def _is_ready(state: RunState, is_held: bool) -> bool:
     if (state.cancel == "cancelling" and not state.open_requests) or (state.cancel == "asked" and not state.retry_at):
         return True
     if state.attempt == 0:
-        # A new run also waits for its delayed start, and for a slot if it has a limit.
+        # A new run also waits for its delayed start. If it has a limit (`line`), it waits for a slot (`placed_at`).
         return not is_held and state.wake_at is None and (state.line is None or state.placed_at is not None)
     # An answer or a child's end does not shorten the delay before a retry.
     return not is_held and state.retry_at is None and state.wake > 0
@@ -341,6 +355,7 @@ def _due_at(state: RunState, is_held: bool) -> int | None:
     is_unpaused = state.pause_settled_at is None
     retry_at = state.retry_at if is_unpaused else None
     wake_at = state.wake_at if is_unpaused and state.owner is None and not state.wake else None
+    # Each claim sets a new deadline for the cleanup, so a run without an owner has none to wait for.
     cleanup_deadline = None if state.owner is None else state.cancel_deadline
     # A shortcut for speed: most runs have no timer. The chain says that all four are None.
     if not state.open_requests and times_out_at is retry_at is wake_at is cleanup_deadline is None:

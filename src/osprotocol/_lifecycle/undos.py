@@ -1,8 +1,12 @@
-"""Tracks the undos of a run's sagas through its events, for the run's log and its views.
+"""Tracks the undos of a run's sagas through its events, for the run's log and its views. Replay does not use this.
 
 An *undo* is a step that a saga block registers, and that its rollback executes. It is *owed* from its registration
-until it has run, or until the outermost block has completed. The views use this module to mark steps as undos or as
-rolled back, and to report undos that were skipped. Replay does not use it. `saga_records.py` describes the events.
+until it has run, or until the outermost block has completed. Views use `UndoTracker` to mark steps as undos or as
+rolled back, and `_store/skipped_undos.py` to report undos that never ran.
+
+For a *block* at position ``3``, the body is the *branch* ``3.1`` with the steps ``3.1.1`` and so on, and the rollback
+is the branch ``3.2``. A retry uses ``3.3`` and ``3.4``. So for ``3.2.1``, `_branch_of` returns ``3.2`` and `group_of`
+returns ``3``. `saga_records.py` describes the events.
 """
 
 from __future__ import annotations
@@ -19,6 +23,7 @@ from osprotocol._values.json import decode_or
 ROLLBACK_EDGES: Final = (saga_records.ROLLING_BACK, saga_records.ROLLED_BACK)
 """The only event types that `UndoTracker.is_undo` and `UndoTracker.is_rolled_back` need to have read."""
 _WITH_DATA: Final = (saga_records.UNDO_REGISTERED, saga_records.ROLLED_BACK)
+"""The event types whose data `UndoTracker.read` needs."""
 
 
 class Undo(NamedTuple):
@@ -73,6 +78,7 @@ class UndoTracker:
                 self._owed_by_block[position] = []
                 self.completed.pop(position, None)  # A retry has begun the block again.
             case saga_records.UNDO_REGISTERED:
+                # The field "saga" is the position of the block.
                 self._owed_by_block.setdefault(str(data.get("saga")), []).append(Undo(number, position, name))
             case saga_records.COMPLETED:
                 self._move_to_outer_block(group_of(position))
@@ -96,14 +102,16 @@ class UndoTracker:
             self.completed[block] = None
 
     def _begin_rollback(self, branch: str) -> None:
-        block, _, number = branch.rpartition(".")
+        """Mark the branch of a rollback as under way, and both that branch and the block's body as rolled back."""
+        block, _, branch_number = branch.rpartition(".")
         # Inner blocks add their undos when they complete, so restore the order of registration.
         self._owed_by_block.get(block, []).sort()
         self._active_rollbacks.add(branch)
         with suppress(ValueError):  # The position may be damaged. The block's body is the branch before its rollback.
-            self._rolled_back_branches |= {branch, f"{block}.{int(number) - 1}"}
+            self._rolled_back_branches |= {branch, f"{block}.{int(branch_number) - 1}"}
 
     def _end_rollback(self, position: str, skipped_names: Iterable[str]) -> list[Undo]:
+        """Forget what the block of a finished rollback owed, and return the undos that a person has skipped."""
         self._active_rollbacks.discard(_branch_of(position))
         owed = self._owed_by_block.pop(group_of(position), [])
         skipped = (_take_newest(owed, name) for name in skipped_names)

@@ -1,14 +1,16 @@
-"""The handlers that answer requests: a vote on an approval, an answer to an input, and the delivery of a message.
+"""The handlers that answer requests: `vote` for an approval, `respond` for an input, and `deliver` for a message.
 
 Each person has one vote, and of two concurrent answers the first to commit wins. The handlers, which `decide` calls,
-have the same stages, and reply with the request's new state:
+reply with the request's new state, after these stages:
 
-1. `answerable_request` finds the request, and checks that it still takes answers.
-2. `require_voter_slot` checks the person's *voter slot*, their right to give one answer (see `eligibility.py`).
-3. The answer is validated and stored. If it decides the request, `close` in `close_request.py` wakes the run.
+1. `answerable_request` finds the request, and checks that it still takes answers. None means that it has just expired.
+2. `require_voter_slot` checks the person's *voter slot*, their right to give one answer (see `eligibility.py`). A
+   message skips this.
+3. The answer is validated and stored. If it decides the request, `close` in `close_request.py` lets the run continue.
 
-An *attention request* asks an operator about a problem. An *interrupt* is an input request from a graph that also
-accepts approve and reject. `delegations.py` passes voter slots on to other people.
+A *response* is the stored note of who answered and when; the *answer* is the value itself, as JSON. An *attention
+request* asks an operator about a problem. An *interrupt* is an input request from a graph that also accepts approve and
+reject. People are compared by `eligibility.key`, which is the same for all names of one person.
 """
 
 from __future__ import annotations
@@ -68,7 +70,7 @@ def check_person(by: str) -> str:
         InvalidNameError: the name is empty, too long or not printable.
     """
     person = identity(by)
-    # The characters before the space are control characters.
+    # `min` finds the lowest character, and those below the space are control characters.
     if not name_key(by) or len(by) > limits.NAME_CHARACTERS or min(by) < " ":
         raise InvalidNameError("name of the person", by[:40], "it is empty, too long or not printable")
     return person
@@ -90,7 +92,7 @@ def decided_by(status: str, answered: Sequence[str]) -> str | None:
 
 
 def check_not_decided(run_id: str, is_final: bool, request_id: str, status: str, answered: Sequence[str]) -> None:
-    """Report who decided first, for an answer that finds no open request of its kind.
+    """Raise an error that says who decided first, for an answer that finds no open request of its kind.
 
     Pass the id and the status of the latest request of that kind, and the people who `answered` it. `is_final` says
     whether the run has ended.
@@ -135,14 +137,15 @@ def _find_request(transition: Transition, request_id: str | None, kinds: tuple[s
 def answerable_request(
     transition: Transition, command: _RequestCommand, kinds: tuple[str, ...], seen: str | None = None
 ) -> RequestState | None:
-    """Find the request that a command is for, check that it can be answered, and return it.
+    """Return the request that a command is for, if it can be answered; or expire the request and return None.
 
-    A closed approval is returned too if the actor has voted on it, so that repeating a vote is harmless. If the
-    request's deadline has passed, it is expired here, `transition.error` is set, and None is returned. The caller
-    must then return without raising, so that the expiry is committed.
+    - It is open: it is returned.
+    - Its deadline has passed: it is expired here, and `transition.error` is set. The caller must then return without
+      raising, so that the expiry is committed.
+    - It is a closed approval on which the actor has voted: it is returned, so that repeating a vote is harmless.
 
     Raises:
-        RequestClosedError: the request is closed.
+        RequestClosedError: the request is closed in any other way.
         StaleRequestError: `seen`, the version that the person was shown, is given and is not the current version.
     """
     check_person(command.by)
@@ -172,6 +175,7 @@ def require_voter_slot(transition: Transition, request: RequestState, command: V
         NotAnApproverError: the actor has no slot.
         InvalidNameError: the actor's name is that of a group.
     """
+    # Old releases only: requests and users of release 0.1 are exempt, because a person's name could begin with "@".
     if request.at_sign == "group" and not command.eligibility.is_at_user:
         check_not_group(command.by)
     slot = voter_slot_of(request, command.by, command.eligibility)
@@ -196,6 +200,7 @@ def _response_record(
 def vote(transition: Transition, command: Vote) -> None:
     """Apply a vote to an approval or an interrupt."""
     request = _find_request(transition, command.request_id, ("approval",))
+    # An interrupt is the only input that counts as an approval.
     if request.kind == "input":
         _vote_on_interrupt(transition, request, command)
     else:
@@ -208,8 +213,8 @@ def _vote_on_interrupt(transition: Transition, interrupt: RequestState, command:
         problem = "approve answers an interrupt with True, and takes no value; use respond for another answer"
         raise InvalidAnswerError(transition.state.id, interrupt.id, (("$", problem),))
     answer = encode(command.approved)
-    key = command.eligibility.key
-    has_answered = any(key(response["by"]) == key(command.by) for response in decode(interrupt.responses))
+    person_key = command.eligibility.key
+    has_answered = any(person_key(response["by"]) == person_key(command.by) for response in decode(interrupt.responses))
     # Repeating the same vote changes nothing.
     if has_answered and interrupt.answer == answer:
         transition.reply = interrupt
@@ -230,8 +235,10 @@ def _vote_on_approval(transition: Transition, approval: RequestState, command: V
     request = answerable_request(transition, command, ("approval",), version)
     if request is None:
         return
+    # A channel, such as MCP, is set only if a program could vote there without the person.
     if command.channel is not None and command.channel not in decode(request.channels):
         raise ChannelNotAllowedError(transition.state.id, request.id, command.channel)
+    # None means a plain vote. Sending the current payload back is a plain vote too.
     edited_payload = command.value
     if edited_payload is not None and edits.is_current_payload(request, edited_payload):
         edited_payload = None
@@ -295,6 +302,7 @@ def _edit_payload(transition: Transition, request: RequestState, command: Vote, 
         voters = [response["by"] for response in decode(request.responses)]
         raise RequestClosedError(transition.state.id, request.id, request.status, decided_by(request.status, voters))
     request = edits.with_edit(request, value)
+    # `is_alone` says that nobody else could approve this person's edit.
     if command.eligibility.is_alone and edits.is_changed(request):
         problem = (
             "with four_eyes another person must approve a change, and nobody else can; approve or reject it as it is"
@@ -351,6 +359,8 @@ def _accept_record(transition: Transition, request: RequestState, command: Respo
     With ``"alike": true`` in the answer, that covers all calls that the same edit of the code has changed.
     """
     payload = decode(request.payload)
+    # The payload has the name and digest of the changed call under "accept", and the position of the record under
+    # "key".
     call = payload["accept"]
     answer = decode(command.answer)
     data = {"by": command.by}
@@ -424,7 +434,9 @@ def _close_with_answer(
     transition: Transition, request: RequestState, response: dict[str, Any], answer: str, data: dict[str, Any]
 ) -> None:
     """Store an answer and close its request as ``answered``. `data` has further fields for the event."""
+    # A `LoadedRecord` has its large value attached as `data`.
     full_text = answer.data if type(answer) is LoadedRecord else answer
+    # Keep the run from workers that are too old to read this type metadata.
     if has_metadata(full_text):
         transition.require_format(format_of(full_text, request.schema))
     if request.kind != "attention" and is_large(answer):
@@ -444,6 +456,7 @@ def _check_attention_answer(transition: Transition, request: RequestState, answe
             raise InvalidAnswerError(transition.state.id, request.id, (("$", 'must be "retry" or "skip"'),))
         return
     allowed = ["retry"]
+    # Only a request with a position is about a call that could be skipped.
     if request.position is not None:
         allowed.append("skip")
     if "accept" in (decode(request.payload) or ()):
