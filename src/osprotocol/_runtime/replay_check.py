@@ -1,12 +1,16 @@
 """Replays a run without any effect, to find out whether it would continue with changed code.
 
-Workers and `osp check` share this module. `ReplayCheck` replays a journal once, and stops where the run would do
-something new.
+The entry is `check_replay`, for workers (`_engine/worker/mismatches.py`) and `osp check` (`_sqlite/replay_check.py`).
+It runs one or more `ReplayTrial`s. Their base class `ReplayCheck` replays a journal once, and stops where the run would
+do something new.
 
 A *patch* is a name that the code passes to `ctx.patched` to choose between its old and new path. A run without the
 record of a patch normally took the old path. But it took the new one if that code was first deployed without
-`ctx.patched`. So `check_replay` replays the run with various patches *assumed* to be true, and picks the result that
-fits the journal best.
+`ctx.patched`. So each *trial* replays the run with another set of patches *assumed* to be true.
+
+The code *claims* a record by making the call that it belongs to; this is unrelated to a worker's `Claim` on a run. A
+*mismatch* between code and records is described by a `Difference`, whose `key` is its position. Its `edit` is set if it
+looks like an edited call, for which a person could *accept* the old record.
 """
 
 from __future__ import annotations
@@ -48,7 +52,7 @@ _PERFECT_FIT = Distance(has_differences=False, unclaimed=0)
 class _Priority(NamedTuple):
     """The rank of a set of patches that is yet to be tried. The smallest is tried first."""
 
-    distance: Distance  # of the pass that suggested the set
+    distance: Distance  # of the trial that the set extends
     patches: int  # how many the set assumes
 
 
@@ -72,7 +76,9 @@ class _QuietClaim(Claim):
 class ReplayCheck(Attempt):
     """An attempt that only replays: it writes nothing, logs nothing, and unwinds where it would do something new.
 
-    Call `finish`, and then read the attributes. All other methods but `_check_ending` override those of `Attempt`.
+    Call `finish`, and then read the attributes. The methods from `pump` to `has_ended` override those of `Attempt`
+    (`_runtime/core/attempt.py`), and the interpreter calls them. `eviction.leave(None)` ends the check: it unwinds the
+    code without storing a command, which leads to `has_ended`.
 
     Attributes:
         differences: the mismatches between the code and the journal, in the order in which they were found.
@@ -98,12 +104,14 @@ class ReplayCheck(Attempt):
 
     async def finish(self) -> None:
         """Replay the code to the end of the journal, and set `problem` if the run would not continue."""
+        # Start the workflow's function with a copy of the worker's context variables, as a real attempt does.
         self.worker.variables.copy().run(self.start, execute_workflow(self))
         try:
             async with asyncio.timeout(limits.REHEARSAL_MS / 1_000):
                 await self._ended.wait()
         except TimeoutError:
             behavior = f"awaited something that is not from its context for over {limits.REHEARSAL_MS} ms"
+            # If records are left unclaimed, this notes a mismatch, which explains the problem better.
             if not self.stop_if_unclaimed(f"it {behavior}"):
                 self.eviction.leave(None)
                 self.problem = f"Its code {behavior}"
@@ -116,6 +124,7 @@ class ReplayCheck(Attempt):
             return
         if not self.cursor.is_caught_up:
             self._replay_next()
+        # `busy` counts the work in this process whose end the scheduler awaits.
         elif self.history.crashes and self.scheduler.busy:
             return  # Hosted code may still be on its way to a call that a crash interrupted, which must be checked too.
         elif all(branch.wait is not None for branch in self.scheduler.branches.values()):
@@ -146,13 +155,15 @@ class ReplayCheck(Attempt):
 
         Note a mismatch if it ended before it had replayed all records, or set `problem` if it failed in a new way.
         """
+        # A misuse of the context, such as an unawaited operation, takes the place of the code's own ending.
         error = self.diagnostics.final_error(error)
         if isinstance(error, ChapterEnded):
             error = None  # it continues in the next chapter
         ending = "it returned" if error is None else f"it raised {summary_of(error)}"
         if self.cancellation.is_delivered:
             return  # A cancelled run ends as cancelled, however its code ends.
-        # Each of these two calls notes a mismatch if it returns True.
+        # Each of these two calls notes a mismatch if it returns True: the first for a record that is left unclaimed,
+        # the second for a step that a crash may have interrupted here.
         if self.stop_if_unclaimed(ending):
             return
         if error and self.stop_before_failure():
@@ -172,7 +183,10 @@ class ReplayTrial(ReplayCheck):
     """
 
     def passes_over(self, difference: Difference) -> bool:
-        """Return whether to continue past a mismatch: one that was accepted, or an edited call outside `ctx.host`."""
+        """Return whether to continue past a mismatch: an accepted one, or an edited call outside `ctx.host`.
+
+        The edited call is also added to `differences`.
+        """
         if super().passes_over(difference):
             return True
         if difference.edit is None or host_of(difference.key):
@@ -187,6 +201,7 @@ class ReplayTrial(ReplayCheck):
         record for the other call would then be wrong, so that offer is removed from every mismatch with the same old
         and new name.
         """
+        # `ctx.patched` reads this attribute of the attempt (`_runtime/operations/matching/patches.py`).
         self.assumed = assumed
         await self.finish()
         disproved_edits = {
@@ -203,7 +218,8 @@ class ReplayTrial(ReplayCheck):
     def distance(self) -> Distance:
         """How badly the code fits the journal.
 
-        It counts the mismatches, and the records that were left over, replaced or only loosely matched.
+        It counts the mismatches, and the records that were left over, *replaced* (other code took the position of a
+        started operation) or *loosely matched* (an ignored argument or a sleep's duration has changed).
         """
         unmatched_count = self.cursor.remaining + len(self.matcher.replaced)
         # A step that a crash may have interrupted is no evidence for or against a patch.
@@ -217,29 +233,30 @@ async def check_replay(worker: Host, workflow: Workflow[..., Any], state: RunSta
     This is a best-first search. It starts without patches, and extends each promising set by one of the patches that
     its trial found to be false. It ends at a perfect fit, when no set is left, or after `_MAX_TRIALS` sets.
     """
-    best = last = await ReplayTrial(worker, workflow, state, events).finish_with(frozenset())
+    best = latest = await ReplayTrial(worker, workflow, state, events).finish_with(frozenset())
     seen_outcomes: set[Hashable] = set()
     tried: set[frozenset[str]] = set()
     # The priority of a set of patches is the distance of the trial that it extends, and then its size.
     priority_by_untried: dict[frozenset[str], _Priority] = {}
     while best.distance != _PERFECT_FIT and len(tried) < _MAX_TRIALS:
         # A set is extended only if it has led to a new outcome, and fits no worse than the best so far.
-        outcome = _outcome_of(last)
-        if last.distance <= best.distance and outcome not in seen_outcomes:
+        # `declined_patches` are those for which `ctx.patched` returned False, in order.
+        outcome = _outcome_of(latest)
+        if latest.distance <= best.distance and outcome not in seen_outcomes:
             # Among sets of equal priority, the first is tried first: the one with the patch that was declined last.
-            for name in reversed(last.cursor.declined_patches):
-                extended = last.assumed | {name}
+            for name in reversed(latest.cursor.declined_patches):
+                extended = latest.assumed | {name}
                 if extended not in tried:
-                    priority_by_untried.setdefault(extended, _Priority(last.distance, len(extended)))
+                    priority_by_untried.setdefault(extended, _Priority(latest.distance, len(extended)))
         seen_outcomes.add(outcome)
         if not priority_by_untried:
             break
         assumed = min(priority_by_untried, key=priority_by_untried.__getitem__)
         tried.add(assumed)
         del priority_by_untried[assumed]
-        last = await ReplayTrial(worker, workflow, state, events).finish_with(assumed)
-        if last.distance < best.distance:
-            best = last
+        latest = await ReplayTrial(worker, workflow, state, events).finish_with(assumed)
+        if latest.distance < best.distance:
+            best = latest
     return best
 
 

@@ -1,24 +1,24 @@
 """Records the changes that steps make to live objects which they share with their workflow, and repeats them on replay.
 
-An agent's tools may change an object such as `deps` in place. A replay skips the tools, so those changes must be stored
-with each step's result. Steps receive the objects themselves, so concurrent steps see each other's changes. Each step's
-record has all changes since the previous record, whoever made them, and a replay applies the records in the same order.
-If a record includes the work of a step that is still running, it also says how to undo that work before the step runs
-again.
+An agent's tools may change an object such as `deps` in place. A replay skips the tools, so those changes are stored
+with each step's result, as a *record*. Concurrent steps see each other's changes, so each record has all changes since
+the previous record, whoever made them, and a replay applies the records in the same order. If a record includes the
+work of a step that is still running, it also says how to undo that work before the step runs again.
 
 A record is a dict with these stored keys, of which only the first is always present:
 
 - ``changes``: the patches, from `PatchWriter`.
 - ``undo``: by unfinished step, how to revert the changes that the step has made.
 - ``doubts``: by unfinished step, the ``[path, keys]`` of changes that it may have made and that cannot be undone.
-- ``settles``: the changes may include those of workflow code, so a replay first lets that code react to earlier steps.
+- ``settles``: steps overlapped and a change has no known owner, so it may come from a hook that the agent framework ran
+  after an earlier step. A replay then lets the framework's tasks run until all wait, before it applies the record.
 
 Changes are found by comparing *snapshots* (`_values/state/snapshots.py`). A `Difference` is the change of one *holder*,
-which is a container or object inside the shared object. `kind_of` (`_values/inspection/kinds.py`) calls an instance
-with declared fields, such as a dataclass, a ``"record"``, which is unrelated to the records above. It calls an instance
-of any other class an ``"object"``.
+a container or object inside the shared object, and its `node` is the holder's location. A change's *owner* is the step
+that made it. *Renewals* are changes to the credentials of an API client, and are never stored.
 
-`SharingCodec` drives this class for whole steps, and adapters use it as a `ChangeTracker` for calls within a step.
+`kind_of` returns ``"record"`` for an instance with declared fields, such as a dataclass, which is unrelated to the
+records above. It returns ``"object"`` for an instance of an ordinary class.
 """
 
 from __future__ import annotations
@@ -42,11 +42,11 @@ from osprotocol._values.tagged.data import UnstorableError
 from osprotocol.errors import UsageError, WorkflowDefinitionError
 
 _MAX_PARTS_PER_TRY = 10_000
-"""How many parts of the data one try may read to attribute changes to its own task. Later changes have no owner."""
+"""The total `Snapshot.size` that one try may read to attribute changes to its own task. Later changes have no owner."""
 _MAX_READ_TRIES = 3
 """How often to try serializing the changes while another thread modifies the data."""
 _MAX_PRIVATE_PARTS = 2_000
-"""How many parts of a private attribute are read to notice a change. A larger attribute is not checked."""
+"""How many values inside a private attribute are read to notice a change. A larger attribute is not checked."""
 
 
 class _Observation(NamedTuple):
@@ -71,28 +71,34 @@ class _DoubtfulChange(NamedTuple):
 
 
 class SharedState:
-    """Tracks the changes to one shared object during one pass. Steps are identified by their positions.
+    """Tracks the changes to one shared object during one pass.
 
-    To execute a step, call `watch` or `begin`, and then `record`. To replay a step, pass its record to `apply`.
+    `SharingCodec` (`_runtime/operations/steps/sharing_codec.py`) drives it for each call of a step, in this order::
+
+        executed:  enter, watch (for each try), record, leave
+        replayed:  enter, queue a call of `apply` in `pending_replays`, catch_up, leave
+
+    There, the argument `step` is the step's position. Adapters use the class as a `ChangeTracker`
+    (`_runtime/adapters.py`) for the calls within one step, and pass ids of their own.
 
     Args:
         name: what messages call the object, for example ``deps``.
         root: the shared object.
-        scope: what exists outside the run.
+        scope: knows which objects exist outside the run, in the variables of modules, and whose code a module is.
         is_strict: whether the workflow is strict, so that a change which cannot be stored is an error even in a cache.
         warn: adds a warning to the run's log, once.
         fail: makes an error the reason why the attempt fails, and returns the error.
         recent: the newest snapshot under each name. It saves work, because the next step often gets another object with
-            the same parts.
+            the same contents.
 
     Attributes:
         pending_replays: functions that apply replayed records, in journal order. `SharingCodec` queues them for
             `catch_up`.
         undelivered: an ordered set with an event for each finished step whose outcome the workflow has not received.
-            `SharingCodec` maintains it.
+            Only `SharingCodec` uses it, to make a later step wait for those outcomes before it calls `record`.
         user_count: the number of step calls between `enter` and `leave`.
-        needs_newer_format: whether a record has a change that release 0.2.0 ignored, and so needs a newer journal
-            format.
+        needs_newer_format: whether a record has a change that release 0.2.0 ignored. `SharingCodec` then raises the
+            run's format, which keeps the workers of that release away.
         _running: the steps that have begun and have no record yet.
         _baseline: the snapshot against which the next record is computed.
         _last_snapshot: the snapshot against which the next observation is computed.
@@ -144,11 +150,17 @@ class SharedState:
         return self._has_overlap and bool(self._observations)
 
     def _extent_of(self, is_data_by_id: dict[int, bool], instance: Any) -> Extent:
-        """Return which attributes of an object are tracked as data.
+        """Return which attributes of an object a snapshot tracks as data.
 
-        No attribute is tracked for a native object, a global service or a well-known client. A class from an installed
-        package may be the user's own or an unknown client. So if its object holds something like a connection, only the
-        public attributes are tracked. `is_data_by_id` caches that test during one snapshot.
+        The first case that applies decides:
+
+        - None for an object without declared fields that is implemented in C, or has a name in a module's variables.
+        - All for a class of the user's own, and for any container.
+        - None for *infrastructure*: the classes of Python, of a framework or of a well-known client.
+        - What remains is from another installed package, and may be data or an unknown client. Only the public
+          attributes are tracked if it holds something like a connection, and otherwise all.
+
+        `is_data_by_id` caches that last test. Each snapshot binds a new, empty dict to it.
         """
         cls, scope = type(instance), self._scope
         has_fields = kind_of(instance) == "record"
@@ -168,14 +180,15 @@ class SharedState:
         return self._scope.is_library(module) and not self._scope.is_infrastructure(module)
 
     def _was_ignored_by_0_2_0(self, node: Node) -> bool:
-        """Return whether release 0.2.0 ignored the changes of a node, because it is inside a possible client."""
+        """Old releases only: return whether 0.2.0 ignored a node's changes, because it is in a possible client."""
+        # `lineage` leads from the root to the node itself, so this tests all of them but the root.
         return any(self._may_be_client(ancestor.holder) for ancestor in node.lineage[1:])
 
     def _may_be_client(self, instance: Any) -> bool:
         """Return whether an object may be an API client: it is of an installed class, and is not just a container."""
         return self._is_installed(instance) and not _is_container(instance)
 
-    # ------------------------------------------------------------ the first pass
+    # ---------------------------------------------------------- executing a step
 
     async def watch(self, step: str, body: Callable[[], Awaitable[Any]]) -> Any:
         """Run one try of a step and return its result, comparing the data whenever its task resumes or suspends."""
@@ -191,12 +204,12 @@ class SharedState:
         self.begin(step)
         awaitable: Any = body()  # This is a generator if the tracker of another shared object watches the step too.
         inner = awaitable if isinstance(awaitable, Generator) else awaitable.__await__()
-        parts_left = _MAX_PARTS_PER_TRY
+        size_budget = _MAX_PARTS_PER_TRY
         resume: Callable[[], Any] = partial(inner.send, None)
         while True:
             # Each stretch costs two snapshots, one before and one after.
-            parts_left -= 2 * self._last_snapshot.size
-            is_watched = parts_left > 0
+            size_budget -= 2 * self._last_snapshot.size
+            is_watched = size_budget > 0
             try:
                 yielded = resume()
             except StopIteration as stop:
@@ -212,8 +225,9 @@ class SharedState:
             # Any other exception, such as a cancellation, is thrown into the step's coroutine.
             except BaseException as error:  # noqa: BLE001
                 resume = partial(inner.throw, error)
-            # If the next stretch will be watched, first set apart what others have changed during the suspension.
-            if parts_left > 2 * self._last_snapshot.size:
+            # This anticipates the next round's `is_watched`. If that stretch will be watched, first set apart what
+            # others have changed during the suspension.
+            if size_budget > 2 * self._last_snapshot.size:
                 self._observe(owner=None)
 
     def begin(self, step: str) -> None:
@@ -221,6 +235,7 @@ class SharedState:
 
         Unless the try runs in `watch`, its changes cannot be distinguished from those of concurrent steps.
         """
+        # The try must see the changes of all steps that were replayed before it.
         self.catch_up()
         if self._running:
             self._observe(owner=None)
@@ -240,7 +255,7 @@ class SharedState:
             self._restart_snapshot_by_step.setdefault(step, self._last_snapshot)
 
     def _snapshot(self) -> Snapshot:
-        """Take a snapshot of the root, reusing the unchanged parts of the last one."""
+        """Take a snapshot of the root, reusing what is unchanged since the last snapshot."""
         earlier = self._last_snapshot
         if not earlier.copies:  # This tracker has taken no snapshot yet.
             earlier = self._recent.get(self._name, earlier)
@@ -252,14 +267,17 @@ class SharedState:
         snapshot = self._snapshot()
         if differences := self._last_snapshot.differences(snapshot):
             data_changes = without_renewals(differences, self._may_be_client)
+            # The list is empty if there were only renewals. It still counts, so that `_changes` warns of them.
             self._observations.append(_Observation(data_changes, owner, frozenset(self._running)))
             self._last_snapshot = snapshot
 
     def record(self, step: str, name: str) -> dict[str, Any] | None:
-        """Return the changes to store with a step that has ended, or None if there are none or the step never began.
+        """End the tracking of a step, and return its record; None if nothing has changed or the step never began.
+
+        The current data becomes the baseline of the next record.
 
         Args:
-            step: the step's position.
+            step: the id that was passed to `watch` or `begin`.
             name: the step's name, for messages.
 
         Raises:
@@ -282,27 +300,29 @@ class SharedState:
             self._add_unfinished(record, observation)
         return record if any(record.values()) else None
 
-    def _changes(self, baseline: Snapshot, name: str) -> list[dict[str, Any]]:
+    def _changes(self, baseline: Snapshot, step_name: str) -> list[dict[str, Any]]:
         """Return the patches from `baseline` to the newest snapshot, and warn of each omitted credential."""
         all_differences = baseline.differences(self._last_snapshot)
         differences = without_renewals(all_differences, self._may_be_client)
-        unfiltered_ids = set(map(id, differences))
+        # `without_renewals` returns the same object for each difference from which it has removed nothing.
+        stored_ids = set(map(id, differences))
         for difference in all_differences:
-            if id(difference) not in unfiltered_ids:
+            if id(difference) not in stored_ids:
                 path = difference.node.name
-                self._warn(f"step {name!r} has changed a credential of {path}, which a replay will not do")
-        report_loss = partial(self._report_loss, name)
+                self._warn(f"step {step_name!r} has changed a credential of {path}, which a replay will not do")
+        report_loss = partial(self._report_loss, step_name)
         self.needs_newer_format |= any(self._was_ignored_by_0_2_0(difference.node) for difference in differences)
+        # The last try, after the loop, lets the error through.
         for _ in range(_MAX_READ_TRIES - 1):
             with suppress(RuntimeError):  # the thread of another step has changed a dict that was being read
                 return PatchWriter(baseline).changes(differences, report_loss)
         return PatchWriter(baseline).changes(differences, report_loss)
 
     def _add_unfinished(self, record: dict[str, Any], observation: _Observation) -> None:
-        """Add to a record how to undo an observation's changes, for each unfinished step that may have made them.
+        """Add an observation's changes to a record's ``undo`` or ``doubts``, under the steps that are still running.
 
-        If the owner of a change is unknown, or the change cannot be undone, only its location is stored, under
-        ``doubts``.
+        A change with a known owner goes under that step alone: in ``undo``, or in ``doubts`` if it cannot be undone. A
+        change without an owner goes in ``doubts``, under each step that was running when it was observed.
         """
         possible_owners = observation.running if observation.owner is None else {observation.owner}
         for step in self._running & possible_owners:
@@ -320,7 +340,7 @@ class SharedState:
                         location = [path_of(self._last_snapshot.node_of(holder)), _changed_keys(difference)]
                         record.setdefault("doubts", {}).setdefault(step, []).append(location)
 
-    def _check_repetition(self, step: str, name: str) -> None:
+    def _check_repetition(self, step: str, step_name: str) -> None:
         """Warn if a repeated step has changed something that its interrupted try may have changed already."""
         doubts = self._doubts_by_step.pop(step, [])
         at_restart = self._restart_snapshot_by_step.pop(step, None)
@@ -330,19 +350,19 @@ class SharedState:
             keys = set(_changed_keys(difference))
             if any(doubt.holder is difference.node.holder and keys & set(doubt.keys) for doubt in doubts):
                 self._warn(
-                    f"step {name!r} was interrupted and has run again, so it may have changed {difference.node.name} "
+                    f"step {step_name!r} was interrupted and has run again, so it may have changed {difference.node.name} "
                     "twice: its first try ran beside another step, in a thread or task whose changes cannot be told "
                     "from that step's",
                 )
 
-    def _check_private_data(self, name: str) -> None:
-        """Warn if the step called `name` has changed a private attribute that is not tracked."""
+    def _check_private_data(self, step_name: str) -> None:
+        """Warn if a step has changed a private attribute that is not tracked, and remember the new contents."""
         before = self._private_content_by_path
         self._private_content_by_path = _private_data(self._last_snapshot)
         for path, content in self._private_content_by_path.items():
             if before.get(path, content) != content:
                 advice = "if later code needs it, keep it in a public attribute"
-                self._warn(f"step {name!r} has changed {path}, which a replay will not do; {advice}")
+                self._warn(f"step {step_name!r} has changed {path}, which a replay will not do; {advice}")
 
     def _report_loss(self, name: str, difference: Difference, key: Any, error: UnstorableError) -> None:
         """Warn of a change that cannot be stored, or fail the attempt.
@@ -361,10 +381,12 @@ class SharedState:
         node = difference.node
         path = _path_of_change(difference, key)
         problem = f"has changed {path}, and a replay cannot do the same: {error}"
+        # An object has replaced None. `error.part` is the innermost value that cannot be stored.
         is_first_use = (
             key is not ABSENT and kind_of(error.part) == "object" and difference.before.get(key, ABSENT) is None
         )
         is_cache = _is_cache(difference, key, path)
+        # `reaches` says that the holder can be reached from a module's variables, and so exists outside the run.
         is_error = self._is_strict or not (is_first_use or is_cache or self._scope.reaches(node.holder))
         if is_error and not self._was_ignored_by_0_2_0(node):
             advice = "keep only data there, or make the object before the agent runs"
@@ -394,6 +416,7 @@ class SharedState:
             LookupError: a recorded path does not exist in the data, or a class is not loaded.
         """
         overwritten = PatchReader(self._root).apply(record["changes"], self._scope.reaches)
+        # With ``settles``, the newer value may come from a hook whose change the record includes.
         if overwritten and has_displaced_steps and "settles" not in record:
             path = "".join(segment if isinstance(segment, str) else repr(segment) for segment in overwritten[0])
             problem = "has overwritten it with the value from before the retry, although it has changed since"
@@ -429,12 +452,12 @@ def _is_cache(difference: Difference, key: Any, path: str) -> bool:
     is_new_attribute = difference.part == "attributes" and key not in difference.before
     if is_new_attribute and hasattr(type(node.holder), str(key)):  # Its class defines it, as with `cached_property`.
         return True
-    # It is inside an object that is neither a container nor a record. The shared object itself does not count.
+    # It is inside an object of an ordinary class. `lineage[0]`, the shared object itself, does not count.
     return any(kind_of(ancestor.holder) == "object" for ancestor in node.lineage[1:])
 
 
 def _is_container(instance: Any) -> bool:
-    """Return whether a value only holds data: a collection, or a record without a function or client among its fields.
+    """Return whether a value only holds data: a collection, or declared fields without a function or client.
 
     An agent may be a dataclass, but it holds functions, so it is not a container.
     """

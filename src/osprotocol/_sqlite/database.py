@@ -2,7 +2,9 @@
 
 Durability and the ownership of runs depend on working file locks, a write-ahead log and certain connection settings. So
 the checks here reject systems and locations that cannot provide them, and `open_connection` applies the settings.
-`SqliteStore` calls these functions when it opens a file, as do tools that work on the file directly.
+`SqliteStore` (`store.py`) opens a file with `check_platform`, `prepare_folder`, `check_filesystem`,
+`check_single_file`, `open_connection` and, through `upgrade.py`, `migrate`, in that order. The *log* is SQLite's
+write-ahead log (WAL), and `apsw` is the SQLite driver.
 
 To change the schema, edit ``sql/runs.sql`` or ``sql/books.sql`` (the tables of the server's services), add
 ``sql/version_N.sql`` with the same change for existing files, and raise `SCHEMA_VERSION` to N.
@@ -44,12 +46,13 @@ MIGRATIONS = {number: read_sql("_sqlite", f"version_{number}.sql") for number in
 MOVED_VERSION = 2**31 - 1
 """The schema version of a file whose runs `osp move` has moved elsewhere. The setting ``moved-to`` says where."""
 _FIRST_VERSION_WITH_BYTE_LOCKS = 3
-"""The first schema version whose workers lock a byte of the database file instead of a separate lock file."""
+"""Old releases only: before this schema version, each worker locked a separate file, not a byte of the database."""
 IN_USE_MESSAGE = "a process with an older osprotocol is using it; stop that process first"
 """The error text for an upgrade that a running worker of an older release prevents."""
 _APPLICATION_ID = 0x4F535052
 """"OSPR" in ASCII. It is stored in the file's header, and identifies the database as ours."""
 _MIN_SQLITE_VERSION = (3, 51, 3)
+"""Earlier versions can lose commits when several processes write."""
 BUSY_TIMEOUT_MS = 10_000
 """How long to wait for a lock that another process holds."""
 LOOP_BUSY_TIMEOUT_MS = 10
@@ -85,6 +88,7 @@ def find_database(start: Path) -> Path:
             _check_trust(candidate)
             return candidate
     new_path = start / ".osp" / "runs.db"
+    # `why_untrusted` returns None for a location that is safe.
     if new_path.parent.exists() and (reason := system.why_untrusted(new_path.parent)):
         _warn_of_later_rejection(new_path, reason)
     return new_path
@@ -239,6 +243,7 @@ def retry_while_busy(operation: Callable[[], object]) -> None:
 
     There, an operation can fail only because another program, such as a virus scanner, has the file open.
     """
+    # The last try, after the loop, lets the error through. `stand_still` is a blocking sleep.
     for _ in range(_BUSY_FILE_RETRIES if system.FILES_MAY_BE_BUSY else 0):
         with contextlib.suppress(OSError):
             operation()
@@ -304,6 +309,7 @@ def open_connection(path: Path, durability: str, *, vfs: str | None = None) -> a
             set_durability(connection, durability)
             # On macOS, only a full sync flushes the drive's cache.
             connection.execute("PRAGMA fullfsync = 1; PRAGMA checkpoint_fullfsync = 1; PRAGMA trusted_schema = 0")
+            # A negative cache size is in KiB.
             connection.execute("PRAGMA cache_size = -4000; PRAGMA temp_store = MEMORY")
             # Make query plans ignore bound values. Otherwise many statements are recompiled for each execution.
             connection.config(apsw.SQLITE_DBCONFIG_ENABLE_QPSG, 1)
@@ -368,9 +374,9 @@ def _enable_wal(connection: apsw.Connection) -> str:
 
 
 def _make_shrinkable(connection: apsw.Connection) -> None:
-    """Turn on incremental vacuum in an empty file, so that it can shrink later.
+    """Turn on incremental vacuum in an empty file, so that the file can shrink later.
 
-    This can only be set before the file has any pages. If the file is locked, this raises at once, and the caller
+    This can only be set before the file has any pages. If the file is locked, this raises at once, and `_enable_wal`
     retries.
     """
     if not connection.pragma("page_count"):
@@ -434,6 +440,7 @@ def migrate(connection: apsw.Connection, path: Path, prepare: Callable[[int], No
                 raise CorruptDatabaseError(str(path), "it belongs to another program")
             if 0 < version < _FIRST_VERSION_WITH_BYTE_LOCKS:
                 _check_older_workers(path)
+            # Version 0 is a new file, which has nothing to preserve.
             if prepare is not None and 0 < version < SCHEMA_VERSION:
                 prepare(version)
             if version == 0:  # a new file
@@ -449,10 +456,9 @@ def migrate(connection: apsw.Connection, path: Path, prepare: Callable[[int], No
 
 
 def _check_older_workers(path: Path) -> None:
-    """Raise if a worker that uses the old lock files is alive, and otherwise delete those files.
+    """Old releases only: raise if a worker that uses lock files is alive, and otherwise delete those files.
 
-    Before `_FIRST_VERSION_WITH_BYTE_LOCKS`, each worker locked a file of its own. Such workers and current ones would
-    take each other for dead.
+    Such workers and current ones would take each other for dead.
     """
     folder = Path(f"{os.path.realpath(path)}-workers")
     if any(map(system.has_record_lock, folder.glob("*.lock"))):

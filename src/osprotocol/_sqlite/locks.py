@@ -1,11 +1,19 @@
 """File locks that decide which process may write to a SQLite database, and show which workers are alive.
 
-Each lock covers a byte far beyond the end of the database file, which SQLite never uses. One byte is the write lock,
+*Our* locks cover bytes far beyond the end of the database file, which SQLite never uses. One byte is the write lock,
 and each worker locks a byte of its own. The operating system releases a lock when its process ends, so other processes
 see a worker's death at once, without leases or heartbeats.
 
-On POSIX systems, a process can lose SQLite's own locks without noticing, so `PosixLocks` also duplicates those with a
-more robust kind of lock. All stores of a process on one file share one `FileLocks`, which `hold_file` returns.
+*SQLite's* locks (the ``_SQLITE_`` constants) are in the database file and the shared-memory file (``-shm``). On POSIX
+systems a process can lose them without noticing, so `PosixLocks` duplicates them with a more robust kind of lock. The
+third file is the *log*, SQLite's write-ahead log (``-wal``).
+
+All stores of a process on one file share one `FileLocks`. `SqliteStore` (`store.py`) calls, in this order::
+
+    to open     hold_file
+    to commit   begin_writing, end_writing, signal_commit
+    to read     reading
+    to close    released
 """
 
 from __future__ import annotations
@@ -71,7 +79,8 @@ _ASSUME_ALONE_S = 0.025
 class FileLocks(ABC):
     """This process's locks on one database file, shared by all of its stores on that file. Use `hold_file` to get them.
 
-    The class also implements the store's `Liveness`. A subclass supplies the system's functions for locking a byte.
+    The class also implements `Liveness` (`_store/interface.py`), in the section "workers" and the first three class
+    attributes. A `worker` is the key of a worker's row. A subclass supplies the system's functions for locking a byte.
 
     Args:
         path: the database's real path, without symbolic links. SQLite must already have it open in WAL mode.
@@ -83,9 +92,11 @@ class FileLocks(ABC):
     """
 
     is_late = False
-    """Always False, because a lock lasts as long as its process, even a frozen one."""
+    """Whether others may take this process for dead. Never, because even a frozen process keeps its locks."""
     ends_with_process = True
+    """Whether others see at once that a worker's process has ended."""
     revision = None
+    """None, because no counter shows here that workers have joined or died."""
     is_contended = False
     """Whether the last `begin_writing` had to wait for another process."""
     _lock_byte: Callable[[int], bool]
@@ -192,7 +203,7 @@ class FileLocks(ABC):
 
     @abstractmethod
     def _allow_cleanup(self) -> bool:
-        """Release the locks that prevent SQLite's final cleanup. Return False if the descriptors must stay open."""
+        """Release the locks that prevent SQLite's final cleanup, and return True; False if they must stay held."""
 
     @abstractmethod
     def close(self) -> None:
@@ -261,6 +272,8 @@ class PosixLocks(FileLocks):
             on_error.callback(os.close, self._database_fd)
             self._shm_fd = os.open(f"{path}-shm", os.O_RDWR | os.O_CLOEXEC)
             on_error.callback(os.close, self._shm_fd)
+            # These shared locks last until `_allow_cleanup` or `close`. The arguments after `_lock` are its own: the
+            # descriptor, the kind of lock, and the offset and length.
             self._acquire_or_raise(_lock, self._database_fd, fcntl.F_RDLCK, *_SQLITE_SHARED_RANGE)
             self._acquire_or_raise(_lock, self._shm_fd, fcntl.F_RDLCK, *_SQLITE_SHM_IN_USE_RANGE)
             self._acquire_or_raise(_lock, self._database_fd, fcntl.F_RDLCK, _PRESENCE_BYTE, 1)
@@ -277,6 +290,7 @@ class PosixLocks(FileLocks):
         if self._store_count == 1 and monotonic_s() < self._alone_until_s:
             return
         try:
+            # Another store exists in this process, or another process holds its presence lock.
             if self._store_count > 1 or _is_taken(self._database_fd, _PRESENCE_BYTE):
                 _touch(f"{self.path}-wal")
             else:
@@ -396,7 +410,7 @@ def is_held(path: str) -> bool:
 
 
 def _count_connections(path: str) -> int:
-    """Return how many apsw connections of this process have the file open. Those that are busy are not counted."""
+    """Return how many apsw connections of this process have the file open, except any busy in another thread."""
     count = 0
     for connection in apsw.connections():
         with contextlib.suppress(apsw.ThreadingViolationError):  # busy in another thread, where it locks again

@@ -3,6 +3,9 @@
 Each run is replayed up to its first new operation, on a temporary copy of the database. So edits that break runs are
 found before they are deployed. The check has no effects: no step is executed, nothing is written, no callback is
 called. Code between the steps runs, as it does in every replay.
+
+This module finds the runs and sums up the results. `check_replay` in `_runtime/replay_check.py` replays one journal,
+and returns an attempt with the `problem` and the `differences` between code and journal that it has found.
 """
 
 from __future__ import annotations
@@ -86,9 +89,9 @@ def _copy_database(database: Path, copy: Path) -> None:
     """Copy the database to a temporary file, and bring the copy to the current schema."""
     with translate_errors(database), contextlib.closing(apsw.Connection(str(copy))) as destination:
         copy_into(destination, database)
-        # Prepare the file here, or the store would back it up before the upgrade, and warn about the upgrade and about
-        # the ``replica`` table of the former Restate engine.
+        # Migrate here, or the store would back the copy up and warn about the upgrade.
         migrate(destination, copy)
+        # Old releases only: the store would also warn about this table of the former Restate engine.
         destination.execute("DROP TABLE IF EXISTS replica")
 
 
@@ -102,19 +105,24 @@ async def _check_run(worker: Worker, state: RunState) -> ReplayResult:
     if workflow is None:
         advice = f"if you renamed the function, write @workflow(name={state.workflow!r}) or @task(name=...)"
         return ReplayResult(state.id, state.workflow, f"The code has no workflow {state.workflow!r}; {advice}")
+    # `chapter` is the number of the chapter's first event, and the query returns the events after the given number.
     rows = worker.store.loop_reader.rows("events_of_run", (state.key, state.chapter - 1, ALL_ROWS))
     events = [event_in_journal_row(row) for row in rows]
     with contextlib.redirect_stdout(sys.stderr):  # keep what the code prints out of the command's output
         replay = crash_replay = await check_replay(worker, workflow, state, events)
         if state.executing and replay.problem is None:
+            # This is the event that the recovery from a worker's first death would append.
             crash_event = events[-1]._replace(type="run.recovered", at=worker.clock.now(), value='{"deaths":1}')
             crash_replay = await check_replay(worker, workflow, state, [*events, crash_event])
     # A wait may have ended before the crash without its end being in the journal. The replay cannot get past such a
-    # wait, so assume that the run may stop behind it.
+    # wait, so assume that the run may stop behind it. A crash is excused if an upgrade of packages may be all that has
+    # changed since.
     has_unchecked_crash = any(crash.ended_waits and not crash.is_excused(workflow) for crash in crash_replay.crashes)
     stops_if_killed = replay.problem is None and (has_unchecked_crash or bool(crash_replay.differences))
+    # `replaced` has the positions at which the changed code has replaced an operation that had started.
     replaces_request = any(replay.history.recorded[position].kind == "request" for position in replay.matcher.replaced)
-    # One edit may cause many differences. The last of them stands for all.
+    # One edit may cause many differences, and the last of them stands for all. Differences that are not an edited call
+    # are grouped by their remedy.
     difference_by_edit = {difference.edit or difference.remedy: difference for difference in replay.differences}
     return ReplayResult(
         state.id,

@@ -1,16 +1,17 @@
 """The `Store` on a SQLite file: commits batches of operations, and follows the commits of other processes.
 
-There is one write connection, which one thread uses at a time under `lock`, one read connection for the event loop, and
-one for each concurrent read on a thread. Processes take turns writing: the *turn* is the write lock of `FileLocks`,
-taken before SQLite's own.
+There is one write connection, one read connection for the event loop, and one for each concurrent read on a thread. A
+commit takes three locks, in this order:
 
-Each transaction first reads what other processes have committed, so it decides on exact state and never conflicts.
-``PRAGMA data_version`` shows whether there is anything new, and the journal rows above the last known id show what. A
-commit that raises may still have reached the disk, so the store reads it back before it reports a failure.
+1. `lock`, which gives one thread the write connection. The `Writer` (`_store/writer.py`) takes it.
+2. The *turn*, which excludes other stores and processes. It is the write lock of `FileLocks` (`locks.py`).
+3. SQLite's own lock, with ``BEGIN IMMEDIATE``.
 
-The class has a section for each job: opening, writing, following other processes, and readers and maintenance. A commit
-is `commit` and `_try_commit`. The writer may call `begin_at_once` first, which leaves the turn taken and the
-transaction open; `_try_commit` ends both in any case. Locks are taken in the order `lock`, turn, SQLite's lock.
+`_try_commit` is the main path. Each transaction first reads the *external* commits, those of other processes, so it
+decides on exact state and never conflicts. ``PRAGMA data_version`` shows whether there are any, and the journal rows
+above `ids.journal` show what they changed. A *journal id* numbers the events of all runs, in the order of their
+commits. Between commits, the event loop calls `poll` for the same changes. `change_filter` says which runs matter to
+this process: any run in a worker, and in a *client* (a process without a worker) mainly those that it watches.
 """
 
 from __future__ import annotations
@@ -77,12 +78,12 @@ from osprotocol.errors import (
 _PROGRESS_INTERVAL = 100_000
 """How many SQLite instructions, a few milliseconds' worth, a query runs between checks that it is still awaited."""
 _CATCH_UP_AFTER_US = 50_000
-"""If others' commits were last read longer ago than this, they are read before the write lock is taken.
+"""If others' commits were last read longer ago than this, they are read before the turn is taken.
 
-What others can commit in a shorter time is little enough to read under the lock.
+What others can commit in a shorter time is little enough to read during the turn.
 """
 _MAX_CATCH_UP_ROUNDS = 3
-"""The most reads before the write lock is taken. Others keep committing meanwhile, and may be faster."""
+"""The most reads before the turn is taken. Others keep committing meanwhile, and may be faster."""
 _BEHIND_US, _FEW_EVENTS = 1_000_000, 100
 """A client is behind if it has left more than `_FEW_EVENTS` events unread for longer than `_BEHIND_US`."""
 _UNKNOWN_VERSION = -1
@@ -119,6 +120,8 @@ class SqliteStore:
     Attributes:
         pending_starts: set by a test client; None otherwise.
         ids: the highest row ids that this store has seen.
+        owned: the cached states of the runs that this process's worker owns.
+        work_hints: the ready runs and timers that external commits have shown, for the worker to take.
         readers: the readers from `open_reader`, which are closed with the store.
     """
 
@@ -175,6 +178,7 @@ class SqliteStore:
             self.locks = hold(path)
             try:
                 companions = [Path(f"{self.locks.path}-{kind}") for kind in ("wal", "shm")]
+                # Protect SQLite's log and shared-memory file like the database itself.
                 retry_while_busy(lambda: system.protect_like(path, companions))
                 upgrade(connection, path, self.locks)
                 warn_of_restate_copy(connection, path)
@@ -279,7 +283,8 @@ class SqliteStore:
         """Run the batch in one transaction, and record the outcome in `batch`. Return the error, or None on success."""
         operations = batch.operations
         transaction: SqliteTransaction | None = None
-        # The journal position up to which changes have been collected. Both reads below advance it.
+        # The journal id up to which changes have been collected. `_catch_up` and `_collect_changes` both advance
+        # `ids.journal`, so it is noted again after each, for the handler below.
         last_delivered_id = self.ids.journal
         try:
             connection = self._checked_connection()
@@ -291,15 +296,18 @@ class SqliteStore:
             transaction = SqliteTransaction(connection, self.ids, self.owned, self.clock.now())
             for operation in operations:
                 run_operation(transaction, operation)
+            # Do the work that operations have deferred, to share it with others of the batch.
             run_grouped(transaction, operations)
             self.before_commit(transaction)
             if transaction.has_rows():
                 transaction.write()
             connection.execute("COMMIT")
         except Exception as error:  # noqa: BLE001 - any error must fail only this batch, not the committing thread
+            # A commit that raises may still have reached the disk. If reading it back shows that, continue as after a
+            # success.
             failure = commit_error(error, self.path)
             if not self._read_back(transaction):
-                # The stored states are uncertain, so drop the cached ones. Also move the journal position back, so that
+                # The stored states are uncertain, so drop the cached ones. Also move the journal id back, so that
                 # whatever did reach the file is read as another process's commit.
                 self.owned.clear()
                 self.ids.journal = min(self.ids.journal, last_delivered_id)
@@ -314,8 +322,9 @@ class SqliteStore:
     def begin_at_once(self, operations: list[Operation]) -> bool:
         """Begin the transaction of the next `commit`, waiting only briefly. The caller holds `lock`.
 
-        Return False if another process is writing, so that the caller can commit on a thread instead of blocking the
-        event loop.
+        False means that another process is writing, so that the caller should commit on a thread instead of blocking
+        the event loop. After True, the caller must call `commit`, which ends the turn and the transaction that this
+        leaves open.
         """
         try:
             connection = self._checked_connection()
@@ -334,14 +343,14 @@ class SqliteStore:
         return True
 
     def _begin(self, connection: apsw.Connection, operations: list[Operation]) -> None:
-        """Take the write lock and begin a transaction, unless `begin_at_once` has already done so."""
+        """Take the turn and begin a transaction, unless `begin_at_once` has already done so."""
         if not connection.in_transaction:
             self._take_turn(BUSY_TIMEOUT_MS)
             self._set_synchronous(connection, force_sync=any(operation.force_sync for operation in operations))
             connection.execute("BEGIN IMMEDIATE")
 
     def _take_turn(self, timeout_ms: int) -> None:
-        """Take the write lock unless this store already holds it. Raise `apsw.BusyError` after the timeout."""
+        """Take the turn unless this store already has it. Raise `apsw.BusyError` after the timeout."""
         if not self._has_turn:
             self._has_turn = self.locks.begin_writing(timeout_ms / 1_000)
             if not self._has_turn:
@@ -397,7 +406,10 @@ class SqliteStore:
     # ------------------------------------------------ following other processes
 
     def _collect_changes(self, connection: apsw.Connection) -> dict[int, Change]:
-        """Read others' new commits, and return all changes that the event loop has not yet received, by run key."""
+        """Read new external commits, and take all changes that the event loop has not yet received, by run key.
+
+        This empties `_undelivered`, so the caller must deliver the result.
+        """
         changes = self._read_external(connection)
         if self._undelivered:
             merge_changes(self._undelivered, changes)
@@ -405,7 +417,7 @@ class SqliteStore:
         return changes
 
     def _catch_up(self, connection: apsw.Connection) -> None:
-        """After an idle period, read others' commits before taking the write lock, so that no writer waits for that."""
+        """After an idle period, read external commits before taking the turn, so that no writer waits for that."""
         for _ in range(_MAX_CATCH_UP_ROUNDS):
             if self._has_turn or abs(self.clock.now() - self._last_polled_at) <= _CATCH_UP_AFTER_US:
                 return
@@ -422,6 +434,7 @@ class SqliteStore:
         changes: dict[int, Change] = {}
         if version != self._data_version:
             # Read in one snapshot: a commit between two of the reads would be delivered in part, or twice.
+            # An apsw connection, used as a context manager, opens a transaction.
             with contextlib.nullcontext() if connection.in_transaction else connection:
                 last_event, last_run, last_request, last_log = connection.execute(QUERIES["last_ids"]).get
                 changes = self._changed_since(connection, self.ids.journal, last_event) if self._has_read_ids else {}
@@ -449,12 +462,11 @@ class SqliteStore:
         return self._was_interested and unread_us <= _BEHIND_US
 
     def _changed_keys_since(self, connection: apsw.Connection, since: int, backlog: int) -> tuple[set[int], set[int]]:
-        """Return the keys of the runs found changed after journal id `since`, and the subset that matters here.
+        """Return two sets of run keys: those found changed after journal id `since`, and the subset that matters here.
 
-        `backlog` is the number of new events. If that exceeds the number of runs that a client watches, it queries only
-        those runs, so the cost does not grow with the time that it was idle. A client that is behind also leaves the
-        callbacks that workflows declare to the workers, and to the clients that are keeping up. The first set includes
-        `_TOMBSTONE_KEY` if runs were deleted.
+        The first set includes `_TOMBSTONE_KEY` if runs were deleted. `backlog` is the number of new events. If that
+        exceeds the number of runs that a client watches, the client queries only those runs, so the cost does not grow
+        with the time that it was idle.
         """
 
         def keys(query: str, *arguments: str) -> set[Any]:
@@ -464,10 +476,14 @@ class SqliteStore:
         watched = self.change_filter.watched_runs()
         if watched is None or backlog <= len(watched.keys) + len(watched.ids):
             changed = keys("runs_since")
+            # `is_served=False` leaves out the runs that matter only for their workflow's callbacks, which are added
+            # below.
             relevant = self.change_filter.filter_watched(changed, is_served=False)
         else:
             changed = keys("watched_runs_since", encode([_TOMBSTONE_KEY, *watched.keys]), encode(watched.ids))
             relevant = changed - {_TOMBSTONE_KEY}
+        # Add the runs that have reached a status for which a workflow declares a callback. A client that is behind
+        # leaves those to the workers, and to the clients that are keeping up.
         statuses = self.change_filter.statuses_with_callbacks()
         if statuses and (watched is None or self._is_keeping_up(connection, since, backlog)):
             relevant = relevant | keys("runs_with_status_since", encode([status.value for status in statuses]))
@@ -486,8 +502,10 @@ class SqliteStore:
             changed |= {key for key in self.owned if not connection.execute(QUERIES["load_run"], (key,)).fetchall()}
         keys_to_load = relevant | self.owned.filter_cached(changed)
         if self.owned.worker_key is not None:  # until it joins, a worker needs no hints: it searches then
-            ready, run_due_at, limit_due_at = connection.execute(QUERIES["left_to_do"], (encode(list(changed)),)).get
-            self.work_hints.add_ready(ready)  # without a prediction: a search costs no round trip here
+            ready_count, run_due_at, limit_due_at = connection.execute(
+                QUERIES["left_to_do"], (encode(list(changed)),)
+            ).get
+            self.work_hints.add_ready(ready_count)  # no predicted state: a search is cheap here
             self.work_hints.add_timer(run_due_at)
             self.work_hints.add_timer(limit_due_at)
         changes = {}
@@ -568,7 +586,7 @@ class SqliteStore:
     # ------------------------------------------ starts in a caller's transaction
 
     async def join_within(self, connection: object, start: Start, quota: Quota) -> tuple[int, str] | None:
-        """Return the run that a start in a caller's transaction joins. Only a test client has such starts."""
+        """Return the key and id of the run that a start joins; None if it joins none. Only a test client has these."""
         return await self._require_pending_starts().join_within(connection, start, quota)
 
     async def add_starters_within(self, connection: object, key: int, names: tuple[str, ...]) -> None:

@@ -3,6 +3,9 @@
 Migrations only go forward, and an older release cannot open an upgraded file. So before `migrate` changes anything,
 this module checks that no older worker is running, and writes a copy such as ``runs.db.v24.bak`` beside the file. The
 environment variable ``OSP_UPGRADE_WITHOUT_COPY=1`` skips the copy. The store calls `upgrade` whenever it opens a file.
+
+`migrate` is in `database.py`. It changes the schema in one transaction, and first calls back `prepare`, under SQLite's
+write lock, if the file needs an upgrade. So of several processes that open an old file, only one makes a copy.
 """
 
 from __future__ import annotations
@@ -53,6 +56,7 @@ def upgrade(connection: apsw.Connection, path: Path, locks: FileLocks) -> None:
     def prepare(version: int) -> None:
         nonlocal old_version, copy
         workers = connection.execute("SELECT key FROM workers").fetchall()
+        # A live worker must be of an older release, because a current one would have upgraded the file.
         if any(locks.is_alive(key) for (key,) in workers if isinstance(key, int)):
             raise EngineError(str(path), IN_USE_MESSAGE)
         old_version = version
@@ -61,6 +65,7 @@ def upgrade(connection: apsw.Connection, path: Path, locks: FileLocks) -> None:
 
     try:
         migrate(connection, path, prepare)
+    # If the copy was written and the migration then ran out of space, give the copy's space back.
     except StorageFullError as error:
         if copy is None:
             raise
@@ -138,7 +143,10 @@ def _choose_copy_path(partial: Path, stem: str) -> Path:
 
 
 def _discard_copy(connection: apsw.Connection, copy: Path, version: int) -> None:
-    """Delete the copy after a failed upgrade, unless another process has upgraded the file since and relies on it."""
+    """Delete the copy after a failed upgrade, unless another process has upgraded the file since and relies on it.
+
+    `version` is the file's old version. The transaction only holds the write lock, so that no upgrade comes in between.
+    """
     with contextlib.suppress(apsw.Error, OSError):
         connection.execute("BEGIN IMMEDIATE")
         try:
@@ -149,7 +157,7 @@ def _discard_copy(connection: apsw.Connection, copy: Path, version: int) -> None
 
 
 def warn_of_restate_copy(connection: apsw.Connection, path: Path) -> None:
-    """Warn if the file is a replica that the Restate engine of early 0.1 releases left behind.
+    """Old releases only: warn if the file is a replica that the Restate engine of early 0.1 releases left behind.
 
     Each member of such a cluster kept a complete copy of all runs, so using several copies would execute steps twice.
     """

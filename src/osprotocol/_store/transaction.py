@@ -9,9 +9,15 @@ the others, so its changes pass through three stages:
 2. *Kept*: the operation has succeeded, and `keep_staged` has made its changes part of the transaction.
 3. *Written*: the store's subclass has sent the kept changes to the database.
 
+`run_operation` in `operations.py` calls `keep_staged` or `drop_staged` after each operation. The store then calls
+`write`, commits, and calls `committed` and `claimed_runs`.
+
 SQL that is run with `execute` bypasses these stages, and only a `savepoint` undoes it. Queries are passed by the names
 that they have in the ``sql`` folders, and they do not see staged or kept changes. A run that the transaction has
-changed is *dirty* (`dirty_run.py`). The field `line` of a run names the queue of its limit.
+changed is *dirty* (`dirty_run.py`). A bare `key` is a run's key.
+
+A run under a limit waits in a *queue*, which its field `line` names, until it is *admitted* to a slot (`placed_at`).
+This class only notes the changed queues; `_engine/runs/admission.py` admits the runs before the commit.
 
 On PostgreSQL each read is a round trip, so an operation may first get *dry runs*: calls on a throwaway transaction that
 only discover its reads, which are then fetched together. After a conflict, the whole batch also runs again.
@@ -156,7 +162,7 @@ class Transaction(ABC):
         # The states as they were read from the database, before any change.
         self._loaded_by_key: dict[int, RunState] = {}
         self._new_events: list[tuple[int, Event]] = []  # the new events in order, as (run key, event)
-        # The kept changes of requests, by key. These, logs, audit records and replies each have a staged counterpart.
+        # The kept changes, by request key. These, logs, audit records and replies each have a staged counterpart.
         self._requests: dict[int, RequestState] = {}
         self._logs: list[LogRow] = []
         # The undo log of the staged changes. Each entry has the dirty run, and what to restore in it: its state (None
@@ -193,6 +199,7 @@ class Transaction(ABC):
             if state is None:
                 raise RunNotFoundError(str(key))
             self._loaded_by_key[key] = state
+        # `open_requests` is only a count. This state has such requests, but they are not loaded.
         elif state.open_requests and not state.requests:
             state = self._with_requests(state, None)
         if request_id is not None and all(request.id != request_id for request in state.requests):
@@ -238,6 +245,7 @@ class Transaction(ABC):
     def _with_requests(self, state: RunState, request_id: str | None) -> RunState:
         """Return a copy of a state with its open requests, and with the request `request_id` even if that is closed."""
         rows = self.rows("open_requests", state.key, request_id)
+        # The query sees only stored rows, so kept and then staged changes replace them.
         request_by_key = {request.key: request for request in map(RequestState._make, rows)}
         for request in (*self._requests.values(), *self._staged_requests):
             if request.run == state.key:
@@ -274,6 +282,7 @@ class Transaction(ABC):
             CorruptDatabaseError: a row cannot be read or does not match its checksum, or a number is missing.
         """
         dirty, state = self._dirty_by_key.get(key), self.state(key)
+        # `chapter` is the number of the chapter's first event, and `state.event` that of the run's last.
         first_number = state.chapter
         events = [] if dirty is None else [event for event in dirty.events if event.number >= first_number]
         # A chapter that began in this transaction has no stored events to read.
@@ -309,7 +318,7 @@ class Transaction(ABC):
         self.prefetch("load_run", missing)
 
     def preload_journals(self, states: Iterable[RunState]) -> None:
-        """Prefetch the stored events of those given runs whose journals are short. The runs must be dirty."""
+        """Prefetch the stored events of the runs in `states` whose journals are short. The runs must be dirty."""
         short_runs = (
             run
             for run in states
@@ -320,7 +329,7 @@ class Transaction(ABC):
     def assume_ready(self, predicted: RunState) -> bool:
         """Return whether the predicted state of a new run (`ReadyRuns.predicted`) may be claimed without a read.
 
-        The commit then checks the prediction, and the batch runs again if it was wrong.
+        Only PostgreSQL says yes. Its commit then checks the prediction, and the batch runs again if it was wrong.
         """
         return False
 
@@ -450,7 +459,8 @@ class Transaction(ABC):
             if isinstance(command, _ELIGIBILITY_COMMANDS):
                 command = with_eligibility(self.rows, command, state, actor, self.now)
             elif state.parent is not None and isinstance(command, Pause | Resume) and not command.following:
-                # `decide` sees only one run, so it must be given the gate that holds an ancestor, if any.
+                # `decide` sees only one run, so it must be told of a gate (a pause) that holds an ancestor. A
+                # `following` command was passed down from the parent, and needs no such lookup.
                 command = command._replace(gate_above=gate_above(state, self.state_if_any))
             decision = decide(state, command, self.now, entries)
         else:
@@ -545,7 +555,8 @@ class Transaction(ABC):
         key = state.key
         dirty = self._dirty_by_key.get(key)
         if dirty is None:
-            # The run is new if this decision has all of its events.
+            # The last argument is `is_new`: this decision has all of the run's events. None in the undo log means "not
+            # dirty before".
             dirty = self._dirty_by_key[key] = DirtyRun(state, before, state.event == len(events))
             self._undo_log.append((dirty, None, 0, False))
         else:
@@ -555,6 +566,7 @@ class Transaction(ABC):
         skips_row = may_skip_row and before and state.policy is before.policy and state.retrying == before.retrying
         if not skips_row:
             dirty.has_changed_row = True
+            # A run of an earlier format has no steps that wait for a limit.
             if state.format >= STEP_LIMITS:
                 self.may_affect_step_waits = True
             former_queue = None if before is None else before.line
@@ -702,6 +714,7 @@ class Transaction(ABC):
 
     def _write_audit(self) -> ChainLink:
         """Append the audit records to the hash chain of the audit log, and return the chain's new end."""
+        # The 1 limits the query to the newest record.
         newest = next(iter(self.rows("newest_audit", 1)), _EMPTY_CHAIN)
         return append_to_chain(self.execute_many, self._audit, ChainLink._make(newest))
 

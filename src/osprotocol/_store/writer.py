@@ -6,6 +6,9 @@ the event loop's current iteration, so everything that this iteration produced s
 On a fast disk the commit runs on the loop's own thread, because two threads that both run Python only take turns
 holding the GIL, and pay for the switches. A commit that would block the loop for longer runs on the writer thread,
 while the loop fills the next batch. On PostgreSQL, every commit runs on that thread.
+
+An operation passes through `put`, `_schedule`, `_flush` (which chooses the thread), `Store.commit` and `_finish`, which
+calls its `finished`. `execute` wraps all this for a caller that awaits the result.
 """
 
 from __future__ import annotations
@@ -48,7 +51,7 @@ class _AwaitedOperation(Operation):
 
     @property
     def sequence(self) -> object:
-        """Override `Operation.sequence`: a pure function depends on no other operation, and may be tried early."""
+        """Override `Operation.sequence`: a pure function is its own sequence, and None waits for all earlier work."""
         return self if self._is_pure else None
 
     def run(self, transaction: Transaction) -> Any:
@@ -69,9 +72,9 @@ class _AwaitedOperation(Operation):
 _MAX_BLOCKING_S = 0.0025
 """How long a commit may block the event loop."""
 _OPERATIONS_PER_UNIT = 4
-"""The unit in which commits are timed: this many operations take about as long as the sync to disk."""
+"""Commits are timed in units of this many operations, which take about as long as the sync to disk."""
 _MIN_PART_OPERATIONS = 32
-"""A long queue is committed on the loop in parts only if each part has at least this many operations."""
+"""A long queue is split into several commits on the loop only if each commit can take this many operations."""
 _MIN_COMMIT_S = 0.000_01
 """A lower bound for the measured time of a commit, which is zero before the first one."""
 _BACKLOG_CLAIMS = 16
@@ -103,7 +106,7 @@ class Writer:
         self._on_commit = on_commit
         self._queue: list[Operation] = []
         self._is_flush_scheduled = False
-        self._in_flight = 0  # the number of batches on the writer thread
+        self._in_flight = 0  # the number of batches on the writer thread: 0 or 1
         # The moving average of the time that a commit takes for each `_OPERATIONS_PER_UNIT` operations.
         self._average_commit_s = 0.0
         self.thread = thread
@@ -155,7 +158,7 @@ class Writer:
             self._schedule()
 
     def expect_large(self) -> None:
-        """Commit the current round on the writer thread, because an operation in it has a large value or is slow."""
+        """Send the next batch to the writer thread, because an operation in it has a large value or is slow."""
         self._needs_thread = True
 
     def back_off(self) -> None:
@@ -227,6 +230,8 @@ class Writer:
 
         `function` is called once for all the items that share the commit. It returns a result or an exception for each.
         """
+        # The store recognizes a `Grouped` result, and replaces it with the item's outcome (`run_grouped` in
+        # `operations.py`).
         return cast(T, await self.execute(lambda _: Grouped(function, item), force_sync=force_sync))
 
     def _flush(self) -> None:
@@ -242,8 +247,9 @@ class Writer:
             batch, self._queue = self._queue, []
             self._commit_on_thread(batch, self._store.commit)  # untimed, or it would distort the average
             return
-        # Estimate how many operations can be committed without blocking the loop for too long. If not all of them fit,
-        # the rest follow in the loop's next iteration.
+        # `capacity` estimates how many operations can be committed without blocking the loop for too long. The loop
+        # commits if that covers the queue or at least `_MIN_PART_OPERATIONS`, and no thread is using the store. Any
+        # rest follows in the loop's next iteration.
         capacity = int(_OPERATIONS_PER_UNIT * _MAX_BLOCKING_S / max(self._average_commit_s, _MIN_COMMIT_S))
         if capacity >= min(len(self._queue), _MIN_PART_OPERATIONS) and self._store.lock.acquire(blocking=False):
             batch, self._queue = self._queue[:capacity], self._queue[capacity:]
@@ -313,7 +319,7 @@ class Writer:
 
     def _on_thread_done(self, batch: CommitBatch) -> None:
         self._in_flight -= 1
-        self._schedule()  # send what was queued meanwhile before what the callbacks queue
+        self._schedule()  # so that the flush precedes whatever the callbacks in `_finish` schedule
         self._finish(batch)
         if len(batch.claimed) >= _BACKLOG_CLAIMS and self._queue and not self._store.is_local:
             # Block the loop, so that the next commit gets the GIL until it is sent. The server then writes that commit

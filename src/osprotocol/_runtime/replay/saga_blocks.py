@@ -1,9 +1,16 @@
 """Finds the `ctx.saga` blocks in a history, and how each has ended.
 
-A block's code registers *undos*, steps that run in reverse order (the *rollback*) if the block does not complete. The
-start of a block is recorded at the block's own position, such as ``3``. Its body and its rollback are two branches
-under that position, such as ``3.1`` and ``3.2``, and the other events of the block are recorded there.
-`_lifecycle/saga_records.py` defines these events.
+A block's code registers *undos*, steps that run in reverse order (the *rollback*) if the block does not complete. A
+block is a group with two branches, its body and its rollback. Each of its events (`_lifecycle/saga_records.py`) is a
+record with its own position. For example, for a block at ``3``::
+
+    3       STARTED
+    3.1.2   UNDO_REGISTERED, anywhere in the body
+    3.1.5   COMPLETED, last in the body; or else:
+    3.2.1   ROLLING_BACK, followed by the undos
+    3.2.3   ROLLED_BACK, last in the rollback
+
+Throughout, `recorded` is `History.recorded`, the records by position, and a block is identified by its position.
 """
 
 from __future__ import annotations
@@ -42,7 +49,7 @@ class SagaBlock:
 
     @property
     def branch(self) -> int:
-        """The branch number of the block's body. The rollback has the next number."""
+        """The branch number of the block's body: 1, or higher if a retry began it again. The rollback has the next."""
         return int(decode(self.started.value)["branch"])
 
     @property
@@ -69,12 +76,14 @@ def blocks_in(recorded: Mapping[str, Recorded]) -> dict[str, SagaBlock]:
     """
     blocks: dict[str, SagaBlock] = {}
     for position, record in recorded.items():
+        # A saga's record has only this event.
         event = record.last
         if record.kind != saga_records.SAGA or event.type == saga_records.UNDO_REGISTERED:
             continue
         if event.type == saga_records.STARTED:
             blocks[position] = SagaBlock(event)
             continue
+        # The remaining events are directly in the body or the rollback, so the group around them is their block.
         block = blocks.get(group_of(position))
         if block is None:
             raise CorruptDatabaseError("journal", f"record {event.number} belongs to no saga")
@@ -101,6 +110,7 @@ def block_of(position: str, blocks: Collection[str]) -> str | None:
     """Return the position of the outermost of the `blocks` that is at `position` or contains it; None if none does."""
     if not blocks:
         return None
+    # `groups_around` yields the innermost group first, so the reversed order begins with the outermost.
     return next(filter(blocks.__contains__, reversed((position, *groups_around(position)))), None)
 
 
@@ -125,7 +135,10 @@ def undos_by_block(recorded: Mapping[str, Recorded], blocks: Collection[str]) ->
 
 
 def last_undo_number_by_block(recorded: Mapping[str, Recorded], blocks: Collection[str]) -> dict[str | None, int]:
-    """Return the event number of the newest undo registration in each outermost block that has one, by position."""
+    """Return the event number of the newest undo registration in each outermost block that has any, by position.
+
+    Registrations that are in none of the `blocks` come under the key None.
+    """
     return {
         block_of(position, blocks): record.last.number
         for position, record in recorded.items()

@@ -1,12 +1,23 @@
 """`SagaOutline`: the view of a history in which each saga that has rolled back is a single operation.
 
-`retry_plan.py` plans a retry on this view, because such a saga must be replayed whole or *discarded* whole, which means
-that it begins again. Keeping only a part would reuse work that was undone, or replay an undo without its work. The
-outline also says which sagas count as failures, and which records must keep their positions for a saga's sake.
+`retry_plan.py` plans a retry on this view, because such a saga must be replayed whole or begin again. Keeping only a
+part would reuse work that was undone, or replay an undo without its work. The planner asks three things, in order:
 
-A *block* is one `ctx.saga`, and is identified by its position. The *causes* are the failures that led to the error
-which ended the attempt. A block is *stopped* if it rolled back because its branch was stopped, as when a parallel
-branch fails or wins a race. The *repeats* are the positions of the failures that the retry executes again.
+1. What failed, and what may be repeated? See the section "what failed".
+2. Which sagas in parallel branches begin again (`stopped_by`), and which stay (`pinned_positions`)?
+3. Which positions of the full history does the plan stand for (`expanded`)?
+
+Terms:
+
+- A *block* is one `ctx.saga`, identified by its position. A *group* is an operation with branches, such as a gather, a
+  race or a block.
+- The *causes* are the positions of the failures that led to the error which ended the attempt. `SagaBlock.cause` is
+  something else: a word for why a block rolled back.
+- The *repeats* are the positions of the failures that the retry executes again.
+- A block is *stopped* if it rolled back because a parallel branch failed or won a race. It is *interrupted* if the
+  reason was a cancel or the run's timeout.
+- `reached` has the number of the last operation in each branch. With it, `is_past(reached, next_position(p))` asks
+  whether any operation comes after ``p`` (`_lifecycle/positions.py`).
 """
 
 from __future__ import annotations
@@ -56,7 +67,7 @@ class SagaOutline:
     def _collapse(self) -> History:
         """Return the history with one record for each rolled-back block, and collect the records inside the blocks."""
         recorded: dict[str, Recorded] = {}
-        block_by_end: dict[str | None, str] = {}
+        block_by_end_position: dict[str | None, str] = {}
         for position, record in self._full_history.recorded.items():
             block = block_of(position, self.rolled_back_blocks)
             if block is None:
@@ -64,11 +75,13 @@ class SagaOutline:
             elif block != position:
                 self._records_by_block[block].append(record)
             elif (end := self.rolled_back_blocks[block].rolled_back) is not None:  # `record` is the block's start
+                # The block's record has no digest (None). It begins with the block's start, and its outcome is the
+                # rollback's end.
                 recorded[block] = Recorded(record.kind, record.name, None, begun=record.last)
                 recorded[block].completed = end._replace(position=block)
-                block_by_end[end.position] = block
+                block_by_end_position[end.position] = block
         # In the order of outcomes, a block takes the place of the end of its rollback. Its other outcomes drop out.
-        order = (block_by_end.get(position, position) for position in self._full_history.order)
+        order = (block_by_end_position.get(position, position) for position in self._full_history.order)
         return self._full_history.with_operations(recorded, [position for position in order if position in recorded])
 
     def expanded(self, positions: Sequence[str]) -> tuple[str, ...]:
@@ -77,7 +90,7 @@ class SagaOutline:
         return (*positions, *inside)
 
     def is_in_block(self, position: str) -> bool:
-        """Return whether `position` is that of a saga or inside one, however the saga has ended."""
+        """Return whether `position` is a block's own or inside a block, however that block has ended."""
         return block_of(position, self._blocks) is not None
 
     # -------------------------------------------------------------- what failed
@@ -96,9 +109,10 @@ class SagaOutline:
         return position in self.rolled_back_blocks and self.rolled_back_blocks[position].cause == "stop"
 
     def failures(self, causes: Collection[str]) -> dict[str, dict[str, Any]]:
-        """Return the failure of each rolled-back block that raised an error or is one of the `causes`, by position.
+        """Return the failure of each rolled-back block that raised an error or is among the `causes`, by position.
 
-        Each failure has the form of `Recorded.failure`, with only the entry ``terminal``.
+        `causes` are positions in the full history, not those from `collapse_causes`. Each failure has the form of
+        `Recorded.failure`, with only the entry ``terminal``.
         """
         cause_positions = set(causes)
         return {
@@ -113,27 +127,29 @@ class SagaOutline:
         Such a reason is a denied approval or a terminal failure in the block's body.
         """
         body = [record for record in self._records_by_block[block] if not is_in_rollback(record.position, self._blocks)]
+        # A withdrawn step or child run was only stopped because its caller no longer waited for it.
         failed = [record for record in body if record.is_denied or (record.failure and not record.was_withdrawn)]
         reasons = [record for record in failed if record.position in causes]
         if not reasons and block not in causes:
-            # No cause points at this block, so the code has collected its exception. The last failure in the body is
-            # the likeliest reason for that exception.
+            # No cause points at this block, so the code has caught the block's exception. The last failure in the body
+            # is the likeliest reason for that exception.
             reasons = failed[-1:]
         return any(record.is_denied or (record.failure or {}).get("terminal") for record in reasons)
 
     def unrepeatable_failures(self, failures: Iterable[str]) -> set[str]:
-        """Return the `failures` inside completed sagas that a retry must not repeat.
+        """Return the `failures` that a retry must not repeat, among those inside blocks that have not rolled back.
 
         A failure is unrepeatable for either of two reasons:
 
-        - The saga registered an undo after it. Repeating the failure would reopen the saga without that undo, although
-          the work that the undo covers is done.
-        - Other work has followed the saga, which could otherwise roll back after all, beneath work that relies on it.
+        - The block registered an undo after it. Repeating the failure would reopen the block without that undo,
+          although the work that the undo covers is done.
+        - The block has completed, and other work has followed. Reopened, it could roll back beneath work that relies on
+          it.
         """
         if not self._blocks:
             return set()
         recorded = self.history.recorded
-        last_undo_number = last_undo_number_by_block(recorded, self._blocks)
+        last_undo_numbers = last_undo_number_by_block(recorded, self._blocks)
         reached = last_operation_by_branch(recorded)
         unrepeatable = set()
         for position in failures:
@@ -142,7 +158,7 @@ class SagaOutline:
                 continue
             is_relied_on = self._blocks[block].completed is not None and is_past(reached, next_position(block))
             # These are event numbers, so the higher one came later.
-            if is_relied_on or last_undo_number.get(block, 0) > recorded[position].last.number:
+            if is_relied_on or last_undo_numbers.get(block, 0) > recorded[position].last.number:
                 unrepeatable.add(position)
         return unrepeatable
 
@@ -173,10 +189,11 @@ class SagaOutline:
         return [block for block, group in self._stopped_after(repeats).items() if group is None]
 
     def _stopped_after(self, repeats: Collection[str]) -> dict[str, str | None]:
-        """Return the blocks that were stopped after one of the failures in `repeats` in a parallel branch.
+        """Return the stopped blocks whose rollback ended after a failure in `repeats`, in a group around the block.
 
-        Each block maps to the position of the group, such as a race, that stopped it for a reason of its own. None
-        means that there is no such group, so the failure may have stopped the block.
+        Each block maps to what stopped it. For a block at ``1.2.1`` and a failure at ``1.1.1``, that is None: the
+        failure may have. But if the block is at ``1.2.1.1.1``, in a race at ``1.2.1`` that has no failure and is
+        followed by ``1.2.2``, the block has lost that race, and maps to ``1.2.1``.
         """
         stopped = list(filter(self.was_stopped, self.rolled_back_blocks))
         if not stopped:
@@ -186,7 +203,7 @@ class SagaOutline:
         reached = last_operation_by_branch(
             position for position in recorded if not self.history.markers.is_cleanup(position)
         )
-        group_by_block = {}
+        stopping_group_by_block = {}
         for block in stopped:
             groups = list(groups_around(block))
             end_number = recorded[block].last.number
@@ -202,8 +219,8 @@ class SagaOutline:
                 for group in reversed(groups)
                 if group not in first_failure_by_group and _is_followed(reached, group)
             ]
-            group_by_block[block] = ended_normally[0] if ended_normally else None  # the outermost
-        return group_by_block
+            stopping_group_by_block[block] = ended_normally[0] if ended_normally else None  # the outermost
+        return stopping_group_by_block
 
     def pinned_positions(self, repeats: Collection[str], cleanup: Iterable[str]) -> set[str]:
         """Return the positions that a retry keeps although they may have come after a failure in another branch.
@@ -219,20 +236,20 @@ class SagaOutline:
         if not self._blocks:
             return set()
         recorded = self.history.recorded
-        losing_position = {*repeats, *downstream_of(recorded, repeats)}
+        repeated_or_downstream = {*repeats, *downstream_of(recorded, repeats)}
         blocks_of_cleanup = self._blocks.keys() & cleanup
-        group_by_block = self._stopped_after(repeats)
-        # Collect the position just after each saga record that stays. A block that a race has stopped pins the whole
-        # race, including its winner.
-        ends = []
+        stopping_group_by_block = self._stopped_after(repeats)
+        # A bound is the position just after a saga record that stays; all that comes before a bound is pinned. For a
+        # block that a race has stopped, the bound is after the whole race, so that its winner is pinned too.
+        pin_bounds = []
         for position, record in recorded.items():
             # Merely entering a block pins nothing. A registered undo, a completion or a rollback does.
             is_progress = record.kind == saga_records.SAGA and not record.begins_saga
-            if is_progress and position not in losing_position and block_of(position, blocks_of_cleanup) is None:
-                ends.append(next_position(group_by_block.get(position) or position))
-        reached = last_operation_by_branch(ends)
-        enclosing = {group for end in ends for group in groups_around(end)}
-        # Pin the groups around those ends, and every operation that comes before one of the ends.
+            if is_progress and position not in repeated_or_downstream and block_of(position, blocks_of_cleanup) is None:
+                pin_bounds.append(next_position(stopping_group_by_block.get(position) or position))
+        reached = last_operation_by_branch(pin_bounds)
+        enclosing = {group for bound in pin_bounds for group in groups_around(bound)}
+        # Pin the groups around the bounds, and every operation that comes before a bound.
         return {position for position in recorded if position in enclosing or is_past(reached, next_position(position))}
 
 

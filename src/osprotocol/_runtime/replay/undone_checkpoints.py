@@ -3,11 +3,17 @@
 A checkpoint describes partial work, and later code may have undone that work, as a ``finally`` step that drops a table
 does. The engine cannot know what a step undoes, so any step or child run that has executed since in the same *flow*
 makes the checkpoint invalid. The flow is the code that leads to and from the step: parallel branches do not count, and
-for a child run, the code of its parents does. Where the journals leave a doubt, the step starts over, which only costs
-time.
+for a child run, the code of its parents does. In doubt the step starts over, which only costs time.
 
-The decision is made from the journals alone, so it does not matter which process or release has executed or retried the
-run.
+`reason_to_start_over` reads only journals, so it does not matter which process or release has executed the run. It
+searches in this order, and the first reason ends the search:
+
+1. The run that saved the checkpoint, from the checkpoint on. `_reason_in` has the rules for one journal.
+2. Each retry of that run, up to the run that asks (`_reason_between`).
+3. If the saving run has ended, its parent in the same way, with the child run in the step's role, and so on upward
+   (`_reason_in_parents`).
+
+Throughout, `call` is the step with the checkpoint or, in a parent's journal, the child run that contains that step.
 """
 
 from __future__ import annotations
@@ -56,16 +62,17 @@ def reason_to_start_over(reader: Reader, checkpoint: CheckpointRow, run: RunStat
     saving_run = run if checkpoint.run == run.key else reader.load(checkpoint.run)
     if saving_run is None:
         return _UNKNOWN_REASON
-    step = _ExecutedCall(checkpoint.position, checkpoint.step, to_iso(checkpoint.saved_at))
-    events = _work_since(reader, saving_run, checkpoint.event, step.position)
-    if host_of(step.position) and not (saving_run.is_final or any(_may_end_wait(event, step) for event in events)):
+    call = _ExecutedCall(checkpoint.position, checkpoint.step, to_iso(checkpoint.saved_at))
+    events = _work_since(reader, saving_run, checkpoint.event, call.position)
+    if host_of(call.position) and not (saving_run.is_final or any(_may_end_wait(event, call) for event in events)):
         return None  # The code in `ctx.host` still waits for the step, so all its other calls are parallel to it.
-    return _reason_between(reader, saving_run, run, step, events)
+    return _reason_between(reader, saving_run, run, call, events)
 
 
-def _may_end_wait(event: Event, step: _ExecutedCall) -> bool:
-    """Return whether the code may have stopped waiting for `step` at this event."""
-    return _is_outcome_of(event, step) or event.type in (CANCEL, ROLLING_BACK, *SET_ASIDE_EVENTS)
+def _may_end_wait(event: Event, call: _ExecutedCall) -> bool:
+    """Return whether the code may have stopped waiting for `call` at this event."""
+    # The `SET_ASIDE_EVENTS` mark a retry or fork, with which the code begins again.
+    return _is_outcome_of(event, call) or event.type in (CANCEL, ROLLING_BACK, *SET_ASIDE_EVENTS)
 
 
 def _reason_between(
@@ -75,8 +82,8 @@ def _reason_between(
 
     Args:
         reader: reads runs and their journals.
-        first: the run in which the checkpoint was saved, or one of its ancestors.
-        last: the newest run to search, which is `first` or a retry that descends from it.
+        first: the run in which the checkpoint was saved, or a parent of that run at any level.
+        last: the newest run to search, which is `first` or a direct or indirect retry of it.
         call: the step with the checkpoint or, in an ancestor, the child run that contains it.
         events: the events of `first` since the checkpoint, or since the start of that child run.
     """
@@ -99,7 +106,7 @@ def _reason_between(
 def _reason_in_parents(reader: Reader, first: RunState, last: RunState, saved_at: str) -> str | None:
     """Return a reason to start over from the code that awaited the run `first`; None if there is none.
 
-    The search continues in the parent's journal, where the child run takes the place of the step.
+    `first` and `last` are as in `_reason_between`, and `saved_at` is the time of the checkpoint.
     """
     child: RunState | None = first
     while child is not None and child.parent is None:
@@ -114,6 +121,7 @@ def _reason_in_parents(reader: Reader, first: RunState, last: RunState, saved_at
     events = list(dropwhile(lambda event: not _is_start_of(event, child), work))
     # Search the parent's retries up to the one that awaits `last`, or all of them if `last` has no parent.
     last_parent = last_successor(reader.find, parent.id) if last.parent is None else reader.load(last.parent)
+    # No events means that the parent's journal lacks the start of the child run.
     if not events or last_parent is None:
         return _UNKNOWN_REASON
     started = events[0]
@@ -133,11 +141,11 @@ def _retries_between(reader: Reader, first: RunState, last: RunState) -> list[Ru
     None means that `last` does not descend from `first`, or that a run in between was deleted.
     """
     retries: list[RunState] = []
-    run: RunState | None = last
-    while run is not None and run.key != first.key:
-        retries.append(run)
-        run = _source_of(reader, run)
-    return None if run is None else retries[::-1]
+    current: RunState | None = last
+    while current is not None and current.key != first.key:
+        retries.append(current)
+        current = _source_of(reader, current)
+    return None if current is None else retries[::-1]
 
 
 def _source_of(reader: Reader, run: RunState) -> RunState | None:
@@ -148,12 +156,16 @@ def _source_of(reader: Reader, run: RunState) -> RunState | None:
 
 
 def _work_since(reader: Reader, run: RunState, after_event: int, position: str) -> list[Event]:
-    """Return the events of a run after the number `after_event` that may concern the call at `position`."""
+    """Return the events of a run after the number `after_event` (0 for all) that may concern the call at `position`.
+
+    The query ``work_since`` in `_store/sql/checkpoints.sql` returns only the event types that it lists, and the values
+    of only a few. A rule that reads another type or value must add it there.
+    """
     return list(map(event_of_row, reader.rows(*work_query(run.key, after_event, position))))
 
 
 def work_query(run_key: int, after_event: int, position: str) -> Need:
-    """Return the query for a run's events after the number `after_event` that may concern the call at `position`.
+    """Return the name and arguments of the query of `_work_since`.
 
     The query skips the parallel branches of one group around the call. For ``3.250.1``, it excludes the positions that
     match ``3.%`` unless they match ``3.250.%``.
@@ -184,7 +196,7 @@ def _reason_in(events: Sequence[Event], call: _ExecutedCall) -> str | None:
         if event.type == ROLLING_BACK and call.position.startswith(f"{group_of(event.position or '')}."):
             return "its saga has rolled back since"
         if (event.type, event.position) == ("step.completed", call.position):
-            # A worker of an earlier release has completed the step, and such workers delete no checkpoints.
+            # Old releases only: their workers complete a step without deleting its checkpoint.
             return "it has completed since"
     if _may_hide_cleanup(events, call):
         return "the code that followed was cut off, and may have undone its work"
@@ -194,8 +206,11 @@ def _reason_in(events: Sequence[Event], call: _ExecutedCall) -> str | None:
 def _may_hide_cleanup(events: Iterable[Event], call: _ExecutedCall) -> bool:
     """Return whether the code after a call was cut off, so that a cleanup step may have run without a record.
 
-    A step leaves no record in its first moments. So this is the case if the worker died after the call had ended or a
-    cancel was delivered, or if a cancel ended the run before its code had finished.
+    A step leaves no record in its first moments. So there may be such a step in these cases:
+
+    - The worker died (``run.recovered``) after the call had ended, or after the code had received a cancel.
+    - A cancel ended the run after the call had ended, and gave the code no time to clean up.
+    - The run ended as cancelled, and that event reports an error or an interrupted cleanup.
     """
     has_outcome = False  # The call has ended in this attempt.
     has_cancel = False  # The code has received a cancel.
@@ -222,19 +237,22 @@ def _is_outcome_of(event: Event, call: _ExecutedCall) -> bool:
 def _executed_by(event: Event, call: _ExecutedCall) -> Iterator[_ExecutedCall]:
     """Yield the steps and child runs that an event shows to have executed, and not merely been reused.
 
-    `call` is the call with the checkpoint. A late result counts only if its step comes after `call` in the code.
+    A *late result* is the end of a step for which the run had stopped waiting. It counts only if that step comes after
+    `call` in the code.
     """
     # An outcome without a start time was reused.
     is_reused = event.type in OUTCOME_EVENTS and event.started_at is None
     began_at = to_iso(event.started_at or event.at)
+    # This event lists the steps that were executing at the time. In the values of events, "key" is a position.
     if event.type == STEPS_RUNNING:
         yield from (
             _ExecutedCall(step["key"], step["name"], step["startedAt"]) for step in decode(event.value)["steps"]
         )
     elif event.type == LATE_RESULT:
-        # A step that came before the call and timed out may end at any time. The field "key" has its position.
-        late = downstream_of([decode(event.value)["key"]], [call.position])
-        yield from (_ExecutedCall(position, event.name or "", began_at) for position in late)
+        # A step that came before the call and timed out may end at any time. So the list has the step's position if it
+        # comes after the call, and is otherwise empty.
+        late_positions = downstream_of([decode(event.value)["key"]], [call.position])
+        yield from (_ExecutedCall(position, event.name or "", began_at) for position in late_positions)
     elif (event.type.startswith("step.") or event.type == "child.started") and not is_reused:
         yield _ExecutedCall(event.position or "", event.name or "", began_at)
 

@@ -1,15 +1,22 @@
 """Formats and parses the column ``journal.digest`` of steps, child runs and requests.
 
-The journal keeps digests of a call's arguments instead of the arguments, so that a replay or retry can recognize the
-call. The column has a `Fingerprint`, which says which call a record belongs to. `CallDetails` may follow, from the
-first ``@`` on, and say how that call was made. `_runtime/calls/` computes the digests; this module only spells them.
+The journal keeps *digests* (hashes) of a call's arguments instead of the arguments, so that a replay or retry can
+recognize the call. `_runtime/calls/` computes the digests; this module only spells them. The column has a
+`Fingerprint`, which says which call a record belongs to. `CallDetails` may follow, from the first ``@`` on, and say how
+that call was made. With made-up digests::
 
-In this grammar, a word is a field of `Fingerprint`, IDENTITY is the fields of `IdentityDigests` joined by slashes, and
-the spaces are not stored::
+    0123456789abcdef~k1/s2@(user cents=@lost
+
+This step has the `arguments` ``0123456789abcdef``, and an identity with the `kinds` ``k1`` and the `state` ``s2``. It
+got ``user`` by position and ``cents`` by keyword, and lost a race. `split_digest` separates the two halves, for
+`parse_fingerprint` and `parse_details`; `format_fingerprint` and `with_details` write them.
+
+In the full grammar, a word is a field of `Fingerprint`, and the spaces are not stored. IDENTITY is the fields of
+`IdentityDigests` joined by slashes, without the empty ones at the end::
 
     step        ARGUMENTS PARTS ~ IDENTITY
-    child run   ARGUMENTS ~ IDENTITY              (only its first field)
-    ctx.start   ARGUMENTS ~ IDENTITY / START_KEY  (likewise)
+    child run   ARGUMENTS ~ IDENTITY              (IDENTITY has only `kinds`)
+    ctx.start   ARGUMENTS ~ IDENTITY / START_KEY  (IDENTITY has only `kinds`)
     request     ARGUMENTS PARTS . RULES
 
 Each detail is optional, and ends at the next ``@``::
@@ -37,7 +44,7 @@ UNCERTAIN_GENERATED_VALUES = "?"
 """The checksum of a call whose generated values are unknown, or may have differed from an earlier attempt's."""
 
 _PATH_LENGTH = 5
-"""The number of characters at the start of a part that are the digest of its path. The rest is that of its value."""
+"""The length of the digest of a part's path, which says which argument or field it is. Its value's digest follows."""
 _PART_LENGTH = 11
 """The number of characters for each part in `Fingerprint.parts`."""
 _FLAG_LETTERS = "ouxip"
@@ -56,8 +63,8 @@ class IdentityFlags(NamedTuple):
             iterator. Equal digests then never prove the same call.
         is_cut: the inspection stopped early, so the digests depend on where it stopped.
         has_iterators: the call receives an iterator, directly or through an object or a closure.
-        is_portable: the digests stay the same across versions of Python and of libraries. It is set only for a call
-            whose digests in release 0.2.0 may have depended on those versions.
+        is_portable: for comparisons with old records only. Release 0.2.0 may have given this call other digests, which
+            depended on the versions of Python and of libraries; these digests do not.
     """
 
     is_opaque: bool = False
@@ -105,7 +112,7 @@ class Fingerprint(NamedTuple):
     Attributes:
         arguments: the digest of all arguments; for a request, the digest of what people read.
         parts: a short digest of each *part* of the arguments, meaning one argument or one field, if there are several.
-            It shows which part has changed. Read it with `unpack_parts`.
+            It shows which part has changed. Read it with `unpack_parts`. This is unrelated to a step's streamed parts.
         identity: the digests of what the arguments' JSON omits. It is None for a request, for a task's call that is
             described by its data alone (`PlainTaskCall`), and in the records of release 0.1.
         rules: the digest of a request's options, such as its approvers. It is empty in release 0.1, where `arguments`
@@ -222,7 +229,7 @@ def pack_parts(parts: Iterable[tuple[str, str]]) -> str:
 
 
 def with_details(digest: str | None, details: CallDetails) -> str:
-    """Return the full text that a record stores: `digest`, the text of its fingerprint, followed by the details."""
+    """Return the full text that a record stores. Here `digest` is the text from `format_fingerprint`, or None."""
     text = with_names(digest, details.names)
     for identical_call in details.identical_calls:
         text += format_identical_call(identical_call)
@@ -269,6 +276,7 @@ def parse_fingerprint(text: str, is_start: bool = False) -> Fingerprint:
     """
     start_key = None
     if is_start:
+        # The identity of a start has only one field, so the first slash begins the start key.
         text, _, start_key = text.partition("/")
     before_identity, tilde, identity_text = text.partition("~")
     identity = _parse_identity(identity_text) if tilde else None
@@ -312,6 +320,7 @@ def parse_details(text: str) -> CallDetails:
             generated_values = detail.removeprefix("#")
         elif detail == "lost":
             lost_race = True
+        # A stored entry always has every field, including `count_so_far`.
         elif len(fields := detail.split(",")) == len(IdenticalCall._fields):
             identical_calls.append(IdenticalCall(*fields))
     return CallDetails(names, tuple(identical_calls), lost_race, generated_values)
