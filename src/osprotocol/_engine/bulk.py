@@ -1,11 +1,12 @@
 """Cancels, pauses, resumes or retries many runs, with one commit and a few reads for each batch.
 
-Acting on runs one by one would cost a sync and several round trips for each. `BulkAction` looks the runs up, orders
-them, and queues the writer operations of a whole batch at once, so that they share a commit. Each run still gets its
-own result.
+Acting on runs one by one would cost a sync and several round trips for each. `BulkAction.results` looks the runs up,
+orders them, and queues the writer operations of a whole *batch* at once, so that they share a commit. Each run still
+gets its own result.
 
-The cancel of a run with a ``before_cancel`` callback is at first only requested (``state.cancel == "asked"``). A worker
-then allows or vetoes it, which is called the verdict.
+A run is *selected* if the caller has named it. Its *name* is its id as the caller gave it, which may be shortened. The
+cancel of a run with a ``before_cancel`` callback is at first only requested (``state.cancel == "asked"``). A worker
+then allows or vetoes it, which is the *verdict*.
 """
 
 from __future__ import annotations
@@ -100,10 +101,10 @@ def _in_result_order(targets: list[_Target], command: c.ControlCommand) -> list[
 
 
 def _parents_first(targets: list[_Target], reader: Reader) -> list[_Target]:
-    """Return the runs with `selected_ancestor_ids` filled in, each right behind its listed ancestors.
+    """Return the runs with `selected_ancestor_ids` filled in, each right behind its selected ancestors.
 
-    A family then mostly shares a commit. Ancestors that are not listed are read too, because they may link a listed run
-    to a listed grandparent.
+    A parent has to be cancelled first, because a veto of its cancel must spare its children. Ancestors that are not
+    selected are read too, because they may link a selected run to a selected grandparent.
     """
     index_by_id = {target.run.id: index for index, target in enumerate(targets)}
     parent_by_id = {target.run.id: target.run.parent_id for target in targets}
@@ -115,14 +116,14 @@ def _parents_first(targets: list[_Target], reader: Reader) -> list[_Target]:
             parent_by_id[run_id] = run_or_error.parent_id if isinstance(run_or_error, RunState) else None
 
     def selected_lineage(run_id: str | None) -> tuple[str, ...]:
-        """Return the ids of those among a run and its ancestors that are listed, outermost first."""
+        """Return the ids of the selected runs among a run and its ancestors, outermost first."""
         if run_id is None:
             return ()
         lineage = selected_lineage(parent_by_id[run_id])
         return (*lineage, run_id) if run_id in index_by_id else lineage
 
     targets = [target._replace(selected_ancestor_ids=selected_lineage(target.run.parent_id)) for target in targets]
-    # The key is the path from the outermost listed ancestor, so [2] and its child [2, 0] come before [3].
+    # The key is the path of indexes from the outermost selected ancestor: [2] and its child [2, 0] come before [3].
     return sorted(
         targets, key=lambda target: [index_by_id[run_id] for run_id in (*target.selected_ancestor_ids, target.run.id)]
     )
@@ -225,6 +226,7 @@ class BulkAction:
                 self._router.watch(run.key, verdict.on_update)
 
         try:
+            # `is_pure` allows dry runs. `on_durable` is called right after the commit, so no verdict is missed.
             outcome = await self._writer.execute(
                 partial(self._apply, index, new_id), force_sync=True, on_durable=watch_for_verdict, is_pure=True
             )
@@ -234,15 +236,18 @@ class BulkAction:
             status = state.status
             if isinstance(command, c.Cancel):
                 if state.cancel == "asked":
+                    # `wait` raises on a veto, and returns None if the time runs out.
                     status = await verdict.wait() or status
                 message = None if status.is_final else CANCELLING
         except OSProtocolError as error:
+            # The caller may have meant the run's retry or fork, so name that in the error.
             if run.successor and isinstance(error, successors.REJECTIONS):
                 await successors.add_successor_note(self._worker.readers, error)
             return rejected(name, error)
         if isinstance(command, c.RetryRun):
             message = f"retried as run {new_id}"
         elif isinstance(command, c.Pause) and state.pause_settled_at is None:
+            # The pause takes effect only when the run stops executing.
             message = PAUSING
         return BulkResult(run_id=name, ok=True, status=status, message=message)
 
@@ -271,7 +276,9 @@ class BulkAction:
             return rejected(self._batch[index].name, damage)
 
     def _decide(self, transaction: Transaction, target: _Target, new_id: str) -> _Outcome:
-        """Apply the command to one run in the transaction. `new_id` is the id for the new run of a retry.
+        """Apply the command to one run in the transaction, and return the outcome.
+
+        For a retry, `new_id` is the id for the new run, and the returned state is that of the old run.
 
         Raises:
             RunNotFoundError: the run was deleted after the lookup. Another run may have its key by now.
@@ -282,7 +289,7 @@ class BulkAction:
             raise RunNotFoundError(name)
         if selected_ancestor_ids and state.status is RunStatus.CANCELLED and not run.is_final:
             return state  # the cancel of an ancestor has ended the run since the lookup
-        # If the cancel of a listed ancestor awaits its verdict, leave this run alone: that cancel may be vetoed.
+        # If the cancel of a selected ancestor awaits its verdict, leave this run alone: that cancel may be vetoed.
         if selected_ancestor_ids and not state.is_final:
             for ancestor in ancestors(state, transaction.state_if_any):
                 if ancestor.cancel != "asked" or ancestor.id not in selected_ancestor_ids:
@@ -293,6 +300,7 @@ class BulkAction:
                 return BulkResult(run_id=name, ok=True, status=state.status, message=CANCELLING)
         if not isinstance(command, c.RetryRun):
             return transaction.apply(run.key, command, actor=actor).state
+        # `again` allows the retry of a run that was already retried or forked.
         again = command.again or name in command.again_for
         new_run = retry_fork.NewRun(new_id, kind="retry", after_step=None, again=again, by=command.by, actor=actor)
         check_person(new_run.by)
@@ -302,21 +310,23 @@ class BulkAction:
     def _prefetch(self, transaction: Transaction, targets: Sequence[_Target]) -> None:
         """Load the rows that the operations of these runs will read, in a few round trips for all of them."""
         runs, replies_since = [target.run for target in targets], transaction.replies_since
-        keys = [(run.key,) for run in runs]
+        key_rows = [(run.key,) for run in runs]
         actors = (target.actor for target in targets if target.actor)
+        # The stored responses to requests that had the same ``Idempotency-Key``.
         transaction.prefetch("find_reply", ((actor.reply_key, replies_since) for actor in actors if actor.reply_key))
         transaction.preload(key for run in runs for key in (run.key, run.parent) if key is not None)
         if isinstance(self._command, c.RetryRun):
+            # The events of each run's current chapter, which begins at the event number `run.chapter`.
             transaction.prefetch("events_of_run", ((run.key, run.chapter - 1, ALL_ROWS) for run in runs))
-            transaction.prefetch("taken_by", keys)
-            transaction.prefetch("requests_of_run", keys)
+            transaction.prefetch("taken_by", key_rows)
+            transaction.prefetch("requests_of_run", key_rows)
             # Also load the descendants, if there are any and not too many.
-            family = transaction.prefetch("family", keys)
+            family = transaction.prefetch("family", key_rows)
             if len(runs) < len(family) <= _MAX_EVENTS_PER_COMMIT:
                 transaction.preload(key for key, _, _ in family)
                 transaction.prefetch("requests_of_run", ((key,) for key, _, _ in family))
                 transaction.prefetch("load_run_by_id", ((run_id,) for _, run_id, _ in family))
         else:
             # The command is passed on to the descendants, so load them one generation at a time.
-            while keys := transaction.prefetch("children", keys):
-                transaction.preload(key for (key,) in keys)
+            while key_rows := transaction.prefetch("children", key_rows):
+                transaction.preload(key for (key,) in key_rows)

@@ -1,11 +1,19 @@
 """`ChangeRouter`: passes committed changes to everything in this process that depends on them.
 
-The engine calls `distribute` after each of its own commits, and the `ChangeFeed` calls it with the commits of other
-processes. The changes go to the worker, the timers, the callbacks, the listeners (which receive the updates of one run)
-and the subscribers (`asyncio.Event` objects that any commit sets).
+`distribute` is the entry. The engine calls it after each of its own commits, and `ChangeFeed` in
+`_store/change_feed.py` calls it with the commits of other processes. The changes go to the worker, the timers, the
+callbacks, and:
 
-The router is also the store's `ChangeFilter`: it says which commits of other processes matter here, so that the store
-can skip the rest. The store calls those methods from any thread. Everything else runs on the event loop.
+- *listeners*: functions that receive the updates of one run, for example for a handle;
+- *subscribers*: `asyncio.Event` objects that any commit sets.
+
+The router is also the store's `ChangeFilter` (`_store/interface.py`): it says which commits of other processes matter
+here, so that the store can skip the rest. The store calls the methods of that class from any thread. Everything else
+runs on the event loop.
+
+A callback is either *declared* by a workflow or *passed* to the start of one run; `has_runs_with_functions` and
+`options_by_run` are about passed callbacks, and `may_call` is about both. In a *failover*, another PostgreSQL server
+takes over, which may lack the last commits.
 """
 
 from __future__ import annotations
@@ -47,7 +55,7 @@ class ChangeRouter(ChangeFilter):
         listeners: the listeners of single runs.
         feed: delivers the commits of other processes.
         membership: the worker's registration; None unless this process executes runs.
-        on_failover: functions to call when another PostgreSQL server has taken over, which may lack commits.
+        on_failover: functions to call after a failover.
         _outdated_keys: the keys of the runs whose listeners have had no update since the last failover.
         _served_names: caches the names of the queues and workflows that the worker serves.
         _served_names_with_callbacks: the same, but only with the workflows that have callbacks.
@@ -76,7 +84,7 @@ class ChangeRouter(ChangeFilter):
         self.feed = ChangeFeed(self._store, worker.writer, self.distribute, watch)
 
     def is_interested(self) -> bool:
-        """Return whether this process is a worker, or has a listener, a subscriber or a run with callbacks."""
+        """Return whether this process is a worker, or has a listener, a subscriber or a run with passed callbacks."""
         if self.membership is not None:
             return True
         return bool(self.listeners) or bool(self._subscribers) or self._worker.callbacks.has_runs_with_functions
@@ -94,6 +102,7 @@ class ChangeRouter(ChangeFilter):
         a change.
         """
         worker = self._worker
+        # `warm.copies` are the parked runs whose attempts are still in memory.
         if not worker.claimer.is_outpaced or worker.attempts or worker.warm.copies:
             return False
         return not (self._subscribers or self.listeners or worker.callbacks.has_runs_with_functions)
@@ -120,6 +129,7 @@ class ChangeRouter(ChangeFilter):
         """Make sure that the changes of a run reach this process, and add `listener` for the run unless it is None."""
         if listener is not None:
             self.listeners.add(key, listener)
+        # PostgreSQL's store may have skipped changes of this run until now, unless this process's worker owns it.
         if not self._store.is_local and key not in self._store.owned:
             self._store.watch(key)
         self.feed.ensure_active()
@@ -131,7 +141,7 @@ class ChangeRouter(ChangeFilter):
         return lambda: self._subscribers.pop(event, None)
 
     async def wait_for_last_change(self, run_id: str) -> None:
-        """Wait until the end of a run has been passed to the callbacks that were given at its start.
+        """Wait until the end of a run has reached the callbacks that were passed to its start.
 
         A read can show that the run has ended before its last change is distributed. After `_LAST_CHANGE_TIMEOUT_S`,
         this logs a warning and returns.
@@ -157,22 +167,23 @@ class ChangeRouter(ChangeFilter):
             event.set()
 
     def filter_watched(self, runs: set[int], is_served: bool = True) -> set[int]:
-        """Return those of the given run keys whose changes matter to this process.
+        """Return the run keys among `runs` whose changes matter to this process.
 
         A key does not show whether its run has callbacks here, so all keys are returned if any run might. If
-        `is_served` is False, the callbacks that workflows declare do not count, only those given at a start.
+        `is_served` is False, only passed callbacks count, and declared callbacks do not.
         """
         callbacks = self._worker.callbacks
         may_have_callbacks = callbacks.may_call if is_served else callbacks.has_runs_with_functions
         if may_have_callbacks:
             return runs
         attempts = self._worker.attempts
+        # The worker skips these runs only until they have a newer event, so it must see their changes.
         left_to_others = self._worker.skipped_event_by_run
         warm = self._worker.warm.copies
         return {key for key in runs if key in self.listeners or key in attempts or key in left_to_others or key in warm}
 
     def watched_runs(self) -> WatchedRuns | None:
-        """Return the runs that have a listener or callbacks of their start here; None for a worker, which needs all."""
+        """Return the runs that have a listener or passed callbacks here; None for a worker, which needs all runs."""
         if self.membership is not None:
             return None
         return WatchedRuns(list(self.listeners), list(self._worker.callbacks.options_by_run))
@@ -205,12 +216,13 @@ class ChangeRouter(ChangeFilter):
         for key, change in changes.items():
             if change.state.due_at is not None and self._worker.accepts_runs:
                 self._timers.wake_by(change.state.due_at)
-            # Unlike `due_at`, `timer_at` includes the expiry of the run and its deletion.
+            # A run with an expiry or a retention period (`keep_us`) has timers that only `timer_at` includes.
             if (change.state.expires_at or change.state.keep_us) and self._worker.accepts_runs:
                 self._timers.wake_by(change.state.timer_at)
             if key in self._outdated_keys:
                 self._notify_after_failover(key, change)
             elif key in self.listeners:
+                # `loop_reader` is the reader that may be used on the event loop.
                 update = StoredUpdate(self._store.loop_reader, change.state, change.events)
                 self.listeners.notify(key, update, has_ended=change.state.ended_at is not None)
         self.wake_subscribers()
@@ -230,6 +242,7 @@ class ChangeRouter(ChangeFilter):
         self._on_deleted()
         for callback in self.on_failover:
             callback()
+        # A lossy failover has lost commits.
         if self._counters.lossy_failovers != self._lossy_failovers and self.membership is not None:
             self._lossy_failovers = self._counters.lossy_failovers
             self.membership.start_over()  # the worker may own runs again that it has parked or completed
@@ -255,18 +268,20 @@ class ChangeRouter(ChangeFilter):
                 else:
                     self._notify_after_failover(key, Change(state, []))
 
+        # `load` runs in the background, and `notify` then gets its result, or None and the error.
         self._worker.readers.read_later(load, notify, needs=[("load_run", (key,)) for key in keys])
 
     def _dispatch_pending_work(self) -> None:
         """Pass the timers and ready runs that the store has noticed on to the timer loop and the claimer."""
-        work = self._store.work_hints
-        if work.due_at is not None:
-            due_at = work.take_due_at()
+        hints = self._store.work_hints
+        if hints.due_at is not None:
+            due_at = hints.take_due_at()
             if self._worker.accepts_runs:
                 self._timers.wake_by(due_at)
-        if work.ready_count:
-            runs, predicted = work.take_ready()
-            self._worker.claimer.on_announced(runs, predicted)
+        if hints.ready_count:
+            # `predicted` is set only if exactly one run has become ready.
+            ready_count, predicted = hints.take_ready()
+            self._worker.claimer.on_announced(ready_count, predicted)
 
     def notify_deleted(self) -> None:
         """Handle a deletion of runs: find the watched runs that no longer exist, and end their listeners.

@@ -1,8 +1,9 @@
 """`EmbeddedEngine`: implements `Engine` in this process, on a SQLite file or a PostgreSQL database.
 
-The protocol in `osprotocol.engine` documents the public methods. This class connects the engine's parts and delegates
-to them: `writer` commits all changes in batches, `readers` runs queries, `worker` executes runs, and `router` passes on
-what was committed. A run's *key* is its integer key in the store, and its *id* is what users see.
+The protocol `Engine` in `osprotocol/engine.py` documents the public methods. This class connects the engine's parts and
+delegates to them: `writer` commits all changes in batches, `readers` runs queries, `worker` executes runs, and `router`
+passes on what was committed. Each commit runs the queued functions, then `_before_commit`, and once it is stored,
+`_on_commit`. A *listener* is a function that receives the updates of one run.
 """
 
 from __future__ import annotations
@@ -223,6 +224,7 @@ class EmbeddedEngine:
             self._stop_monitoring = self._backend.start_monitoring(self.worker, log_level)
             self._membership = Membership(self.worker, self._on_membership_check)
             self.router.membership = self._membership
+            # Listen for the commits of other processes.
             self.store.follow()
             # Sweep after each join and new workflow: nothing announces runs that came due or were parked meanwhile.
             self.worker.on_joined = self.timers.sweep
@@ -236,10 +238,12 @@ class EmbeddedEngine:
 
     def _before_commit(self, admit: Callable[[Transaction], None], transaction: Transaction) -> None:
         """Add the engine's own writes to a transaction. `admit` admits queued runs, and in a worker claims them."""
+        # The first condition means that an operation has opened the queue of a step's limit.
         if transaction.step_queues is not None or transaction.may_affect_step_waits:
             step_admission.fill_all(transaction)  # first, so that this commit can claim the runs that it wakes
         admit(transaction)
         messages.log_unread(transaction)
+        # The application has imported OpenTelemetry.
         if API in sys.modules:
             self._spans.before_commit(transaction)
         for problem, error in transaction.item_errors:
@@ -249,6 +253,7 @@ class EmbeddedEngine:
         """Pass a finished commit to the engine's parts, and then begin executing the runs that it has claimed."""
         if API in sys.modules:
             self._spans.on_commit(batch.changes)
+        # These claims may have been committed, but no attempt will execute them.
         for state in batch.claims_in_doubt:
             self.worker.release_claim(state)
         self.worker.claimer.on_commit(batch)
@@ -266,6 +271,7 @@ class EmbeddedEngine:
         """Return the run with that id, which may be shortened."""
         self._check_open()
         find = partial(find_run, run_id=run_id)
+        # A search by the end of an id may be slow, and `read_small` would run it on the event loop.
         may_read_all_ids = id_ending(run_id) is not None
         lookup = self.readers.read(find) if may_read_all_ids else self.readers.read_small(find, needs=())
         return self._cache_key(await lookup)
@@ -335,6 +341,7 @@ class EmbeddedEngine:
         if not is_new:
             state = await self.find(state.id)  # it may have ended in the same commit
         self._cache_key(state)
+        # If this process's worker owns the run, its cached state is the newest.
         return StoredUpdate(self.store.loop_reader, self.store.owned.get(state.key) or state, reply=state.id)
 
     def _prepare_start(self, workflow: Workflow[..., Any], options: RunOptions | None) -> None:
@@ -366,7 +373,7 @@ class EmbeddedEngine:
         actor: Acting | None,
         transaction: Transaction,
     ) -> tuple[RunState, bool]:
-        """Store a run, claimed here if possible. Return it, and False if the start joined an existing run."""
+        """Store a run, claimed here if possible. Return its state, and False if the start got an existing run."""
         claim_for = None if transaction.is_dry_run else self.worker.claimer.claim_for_new_run
         state, is_new = accept(transaction, workflow, start, options, actor, claim_for=claim_for)
         if is_new and not transaction.is_dry_run:  # before the commit, because the first callback follows it
@@ -395,20 +402,20 @@ class EmbeddedEngine:
             self._membership.before_start(workflow.name)
         actor = acting.get()
         by = None if actor is None else actor.person
-        key = None if options is None else options.idempotency_key
+        idempotency_key = None if options is None else options.idempotency_key
         ids: list[str] = []
         for offset in range(0, len(inputs), _STARTS_PER_COMMIT):
             batch = inputs[offset : offset + _STARTS_PER_COMMIT]
             starts = [self.worker.starts.build(workflow, data, options, by, self.person) for data in batch]
-            if key is not None:
+            if idempotency_key is not None:
                 starts = [
-                    start._replace(idempotency_key=f"{key}/{number}")
+                    start._replace(idempotency_key=f"{idempotency_key}/{number}")
                     for number, start in enumerate(starts, first + offset)
                 ]
                 for start in starts:
                     creations.report_start(self.writer, start)
-            store = partial(accept_many, workflow=workflow, starts=starts, actor=actor)
-            ids += await self.writer.execute(store, force_sync=True, is_pure=True)
+            store_starts = partial(accept_many, workflow=workflow, starts=starts, actor=actor)
+            ids += await self.writer.execute(store_starts, force_sync=True, is_pure=True)
         return ids
 
     async def take_over(

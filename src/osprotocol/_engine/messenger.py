@@ -1,12 +1,15 @@
 """`Messenger`: sends messages and calls to runs, and waits for the answers to calls.
 
-A message is stored for the runs that wait for it, now or later. A call is a message to one run whose sender waits for
-an answer. The answer is stored with the message, and also recorded in the run's journal, so the caller gets it from an
-update of the run or else from a read. A call that times out, or whose run ends, is withdrawn unless the run has already
-received it.
+A *message* is stored for the runs that wait for it, now or later. A *call* is a message to one run whose sender waits
+for an *answer*: JSON with an ``outcome`` and a ``value``. The answer is stored with the message, and also recorded in
+the run's journal, so the caller gets it from an update of the run or else from a read. A call that times out, or whose
+run ends, is *withdrawn*, so that the run never gets it, unless the run has already received it.
 
-Sending also does some housekeeping: it wakes parked runs that need newer code to read the message, and deletes old
-messages. `_store/messages.py` stores messages, and `_store/message_scope.py` decides which are old.
+A call has an *id* from its sender, by which a repetition is recognized, and a *number* from the store. `key` is a run's
+key, whereas `Message.key` addresses a message, for example with the number of an order.
+
+Sending also wakes parked runs that need newer code to read the message (`runs/new_code.py`), and deletes old messages.
+`_store/messages.py` stores messages, and `_store/message_scope.py` decides which are old.
 """
 
 from __future__ import annotations
@@ -88,6 +91,7 @@ class _CallWaiter:
 
     def on_update(self, update: Update | None) -> None:
         """Wake the caller if the update answers or withdraws the call, ends the run, or may have missed the answer."""
+        # None means that the run was deleted or the engine has closed. `may_rewind` is set after a failover.
         if not isinstance(update, StoredUpdate) or update.status.is_final or update.may_rewind:
             self.wakeup.set()
             return
@@ -129,6 +133,7 @@ class Messenger:
                 )
                 return _SendOutcome(messages.send(transaction, outgoing, by, actor), addressed_keys)
             waiting_count = messages.send_to(transaction, key, outgoing, by, actor)
+            # A run that was waiting for the message needs no newer code.
             return _SendOutcome(waiting_count, [] if waiting_count else [key])
 
         return await self._commit(message, send)
@@ -145,6 +150,7 @@ class Messenger:
         check_person(by)
         self.check_open()
         if is_large(message.value):
+            # Prepare the large value outside the commit, and keep that commit off the event loop.
             message = message._replace(value=placeholder_for(message.value.encode()))
             self.writer.expect_large()
         # `Grouped` calls `_after_sending` once for all messages that share the commit.
@@ -185,6 +191,7 @@ class Messenger:
         else:
             value_json = await self.readers.read(lambda reader: reader.large_value(large_value.digest), ())
         if outcome != "replied":
+            # A call with an invalid value has not reached the run's code.
             was_read = outcome != "invalid"
             raise CallError(run_id, call.name, outcome, decode(value_json), was_read)
         return value_json
@@ -193,6 +200,9 @@ class Messenger:
         self, key: int, run_id: str, call: Message, waiter: _CallWaiter, deadline: float | None
     ) -> str | None:
         """Send a call once, and wait for its stored answer. `deadline` is a time on the event loop's clock.
+
+        Each round of the loop waits for `waiter`, and reads the call's status unless the waiter has the answer. Once
+        the run has ended or the deadline has passed, the call is withdrawn.
 
         Returns:
             The answer as JSON, or None if the call has to be sent again: a failover has lost it, or another caller with
@@ -210,6 +220,7 @@ class Messenger:
                 raise RunNotFoundError(run_id)
             waiter.last_seen_event, waiter.answer = state.event, None
             waiter.message_number, is_new = messages.send_call(transaction, state, message, by, actor)
+            # Only a run that no worker owns can be parked, and so need waking.
             return _SendOutcome((state, is_new), [key] if state.owner is None else [])
 
         failovers_before = self.store.counters.failovers
@@ -217,11 +228,11 @@ class Messenger:
         # A repeated call may have been answered already, so only a new one waits before the first read.
         must_wait = is_new
         was_read = False  # whether the run had received the call, so that it could not be withdrawn
-        number = waiter.message_number  # None if the run had already ended
+        message_number = waiter.message_number  # None if the run had already ended
         # The answer will come from another process, so its commits must be noticed at once.
         if key not in self.store.owned:
             self.router.feed.resume_signals()
-        while number is not None:
+        while message_number is not None:
             if must_wait:
                 with suppress(TimeoutError):
                     async with asyncio.timeout_at(deadline):
@@ -234,7 +245,7 @@ class Messenger:
             # Clear before the read, so that an update during the read is not lost.
             waiter.wakeup.clear()
             self.check_open()
-            status = await self.readers.read_small(partial(_read_call_status, state, call, number), ())
+            status = await self.readers.read_small(partial(_read_call_status, state, call, message_number), ())
             if status.answer is not None:
                 return status.answer
             if status.run_state is None:
@@ -242,7 +253,7 @@ class Messenger:
             state = status.run_state
             must_wait = True
             if state.is_final or is_past_deadline:
-                withdraw = partial(messages.withdraw_call, key=key, name=call.name, number=number)
+                withdraw = partial(messages.withdraw_call, key=key, name=call.name, number=message_number)
                 was_read = not await self.writer.execute(withdraw, force_sync=True, is_pure=True)
                 break
         if state.is_final:
@@ -273,6 +284,7 @@ def _read_call_status(run: RunState, call: Message, number: int, reader: Reader)
 
     The call is lost if the run no longer exists, or the call is no longer stored under `number`.
     """
+    # The caller may act on the answer, so a failover must not be able to lose it.
     reader.require_durable()
     _, answer = messages.find_call(reader, run, call)
     if answer is not None:

@@ -1,10 +1,10 @@
 """`Prune`: deletes the old runs that match a filter, and reports which runs remain and why.
 
-The runs are deleted in batches, each in its own short commit, so that a large prune does not block workers.
-`retention.prune` decides within a batch what can safely be deleted.
+The runs are deleted in batches, each in its own short commit, so that a large prune does not block workers. Within a
+batch, `prune` in `runs/retention.py` deletes each run with its child runs, and returns why it had to keep the others.
 
-A "started" run is one that a matching run or its children began with `ctx.start`. Unlike a child run, it is not deleted
-with its starter unless the caller asks for that.
+A *started* run is a run that a matching run or its children began with `ctx.start`. Unlike a child run, it is not
+deleted with its starter unless the caller asks for that. A `key` is always the key of a run.
 """
 
 from __future__ import annotations
@@ -85,13 +85,14 @@ class Prune:
         worker = self._worker
         readers, writer = worker.readers, worker.writer
         run_filter = replace(self._filter, ended_before=self._before)
-        after = 0  # the key of the last run that was looked at
+        after_key = 0  # the key of the last run that was looked at
+        # The search goes up the keys, and ends at this key.
         last_key = await readers.read(partial(last_prunable_key, filter=run_filter))
         find_batch = partial(
             prunable_keys, filter=run_filter, dialect=worker.store.dialect, last=last_key, limit=_BATCH_SIZE
         )
-        while keys := await readers.read(partial(find_batch, after=after, spares_kept=spares_kept)):
-            after = keys[-1]
+        while keys := await readers.read(partial(find_batch, after=after_key, spares_kept=spares_kept)):
+            after_key = keys[-1]
             old_started_keys = await readers.read(partial(self._find_started_runs, keys=keys)) if finds_started else []
             # Delete started runs before their starters: after an interruption, they can only be found through those.
             if started:
@@ -106,15 +107,20 @@ class Prune:
                 self.removed += removed
                 self._reason_by_key |= kept_reason_by_key
         await writer.execute(retention.forget_expired, force_sync=True)
+        # Each call deletes one batch of messages, and returns "some", "none" or "stale".
         while (outcome := await writer.execute(message_scope.delete_old_messages, force_sync=True)) != "none":
             # The watermark below which messages may be deleted is outdated, so compute it again.
             if outcome == "stale":
                 await message_scope.renew_watermark(readers, writer, worker.clock.now())
 
     def _find_started_runs(self, reader: Reader, keys: Sequence[int]) -> list[int]:
-        """Find the runs that the given runs have started, directly or indirectly, and record them for the report.
+        """Record for the report the runs that the given runs have started, directly or indirectly.
 
-        Return the keys of those that ended early enough to be pruned, each starter before the runs that it started.
+        Each gets the reason "started" in `_reason_by_key`.
+
+        Returns:
+            The keys of the started runs that ended early enough to be pruned, each starter before the runs that it
+            started.
         """
         old_keys, before = list[int](), from_datetime(self._before)
         while keys:
@@ -137,6 +143,7 @@ class Prune:
         if only.labels or only.workflow is not None:
             only_old = "" if only.labels else f" AND r.created_at < {before}"
             condition_by_reason["unfinished"] = f"r.ended_at IS NULL{only_old}"
+            # The child runs of a parent's earlier chapters are pruned by themselves, so they are left out.
             condition_by_reason["child"] = f"r.ended_at < {before} AND r.parent IS NOT NULL AND NOT {IN_PAST_CHAPTER}"
         if only.labels:
             condition_by_reason["newer"] = f"r.ended_at >= {before}"
@@ -164,14 +171,16 @@ class Prune:
 
 
 def _started_by(reader: Reader, keys: Sequence[int]) -> list[_StartedRun]:
-    """Return the runs that the given runs or their descendants have started, with the retries and forks of those.
+    """Return the runs that the given runs or their descendants have started, with the retries and forks of each.
 
-    A run shares its seed with its retries and forks, so the search goes by seeds. Child runs are left out.
+    The search goes by *seeds*: a seed is the id of an original run, which its retries and forks share. Child runs are
+    left out.
     """
+    # The runs and their descendants, as rows of key, id and end time.
     family = _rows_for_each(reader, "family", keys)
     seeds = _rows_for_each(reader, "seeds_started_in", [run_id for _, run_id, _ in family])
-    # Releases up to 0.3.0 do not store a run's starter, so also read the journal records of `ctx.start`. A record with
-    # "existed" belongs to a start that joined an existing run.
+    # Old releases only: up to 0.3.0, a run's starter is not stored, so also read the journal records of `ctx.start`. A
+    # record with "existed" belongs to a start that joined an existing run.
     records = [
         decode_or(record_json, dict, {})
         for (record_json,) in _rows_for_each(reader, "starts_by", [key for key, *_ in family])

@@ -1,17 +1,20 @@
 """Admits the runs that have a concurrency or rate limit: each waits in a queue until it gets a slot.
 
-There is one *queue* for each limit and key, which is unrelated to the queues that workers serve. A run keeps its *slot*
-until it ends. Slots are counted from the rows of the runs, so there is no counter that could drift, and
-`overflow.admit_queued_runs` fills them at the end of each commit that changes a queue. A queued run that is *held*, for
-example by a pause or an open gate, is skipped and keeps its order.
+There is one *queue* for each limit and key, which is unrelated to the queues that workers serve. To *admit* a run is to
+give it a *slot*, which it keeps until it ends. Slots are counted from the rows of the runs, so there is no counter that
+could drift. A queued run that is *held*, for example by a pause, is skipped and keeps its order. A *quota* is the
+numbers of a limit: `runs` at a time, and `starts` per `per_ms`.
+
+1. `start.py` chooses a run's queue with `queue_of` and `queue_of_child`.
+2. At the end of each commit that changes a queue, `overflow.admit_queued_runs` calls `lock_all`, `prefetch` and `fill`.
+3. When a worker claims the run, which may be much later, `requeue_if_over_rate` checks the rate again.
 
 A child run whose ancestor is in the same queue uses that ancestor's slot, or the two would deadlock. Such a child waits
-in a *side queue*, which shares only the rate with its main queue.
+in a *side queue*, which shares only the rate with its *main queue*.
 
-A rate is checked twice: when a run gets its slot, and when a worker claims the run, which may be much later.
-
-Columns, queries and lock names call a queue ``line`` and a slot ``place``. So `RunState.line` is a run's queue, and
-`RunState.placed_at` is when the run got its slot.
+Queries do not show the changes of the current transaction, so each count is corrected by its *dirty* runs, which have a
+`before` and a current `state`. Stored names call a queue ``line`` and a slot ``place``: `RunState.line` is a run's
+queue, and `RunState.placed_at` is when the run got its slot.
 """
 
 from __future__ import annotations
@@ -107,6 +110,7 @@ class Quotas:
         deployed code.
         """
         policy = parse_policy(run.policy)
+        # `OWN_LIMIT` marks a limit that was passed with the start. None is no limit, or a run of an old release.
         if run.limit_source in (None, OWN_LIMIT):
             return policy.quota
         if run.workflow not in self._deployed_by_workflow:
@@ -159,6 +163,7 @@ def prefetch(transaction: Transaction, queues: Sequence[str], quotas: Quotas) ->
     # A store without round trips, such as SQLite, returns no rows here, and so loads no runs in advance.
     if transaction.prefetch("next_in_line", fronts):
         transaction.preload(key for queue in queues for key in _keys_likely_needed(transaction, queue))
+    # For lanes and this second query, see `_admissible_stored_runs`.
     if lanes := paused_lanes(transaction):
         unheld_searches = (
             (*_front_query_arguments(transaction, queue), encode(lanes), transaction.now) for queue in queues
@@ -197,6 +202,7 @@ def fill(transaction: Transaction, queue: str, quotas: Quotas) -> None:
         is_batch_full = admitted_count == _MAX_ADMITTED_PER_COMMIT
         wait_until = transaction.now if is_batch_full else room.rate_exhausted_until(quota)
         if wait_until is not None:
+            # `WaitForSlot` stores its timer in `retry_at`, so skip it if that timer is already set.
             if state.retry_at != wait_until:
                 transaction.apply(state.key, c.WaitForSlot(wait_until))
             return
@@ -291,32 +297,34 @@ def _admissible_runs(transaction: Transaction, queue: str) -> Iterator[RunState]
     )
 
 
-def _admissible_stored_runs(transaction: Transaction, head: tuple[str, int], seen: set[int]) -> Iterator[RunState]:
+def _admissible_stored_runs(
+    transaction: Transaction, front_arguments: tuple[str, int], seen_keys: set[int]
+) -> Iterator[RunState]:
     """Yield the stored runs at the front of a queue that may take a slot.
 
-    The first query is the cheap one. Once it returns a held run, a second query lets the database skip held runs, so
-    that a large paused backlog is not loaded. That query is repeated whenever another paused *lane* turns up, which is
-    a workflow with the worker queue that its start chose.
+    The first query is cheap, but includes held runs. Once a held run turns up, a second query lets the database skip
+    held runs, so that a large paused backlog is not loaded. That query is repeated whenever another paused *lane* turns
+    up. A lane is a workflow together with the worker queue that a start chose; see `paused_runs.py`.
 
     Args:
         transaction: holds the lock of the queue.
-        head: the result of `_front_query_arguments`.
-        seen: the keys of the runs to leave out. Each run that is read is added.
+        front_arguments: the result of `_front_query_arguments`.
+        seen_keys: the keys of the runs to leave out. Each run that is read is added.
     """
-    transaction.expect_read("next_in_line", *head)
-    keys: list[int] | None = transaction.keys("next_in_line", *head)
+    transaction.expect_read("next_in_line", *front_arguments)
+    keys: list[int] | None = transaction.keys("next_in_line", *front_arguments)
     skipped_lanes = None  # The first query skips nothing, which differs from skipping the held runs of no lane.
     while keys is not None:
-        unseen_keys = [key for key in keys if key not in seen]
+        unseen_keys = [key for key in keys if key not in seen_keys]
         keys = None  # This is the last round, unless a held run leads to another query.
         for state in _load_in_batches(transaction, unseen_keys):
-            seen.add(state.key)
+            seen_keys.add(state.key)
             if may_take_slot(transaction, state):
                 yield state
                 continue
             lanes = paused_lanes(transaction)  # `may_take_slot` adds each paused lane that it meets.
             if lanes != skipped_lanes:
-                keys = transaction.keys("next_unheld_in_line", *head, encode(lanes), transaction.now)
+                keys = transaction.keys("next_unheld_in_line", *front_arguments, encode(lanes), transaction.now)
                 skipped_lanes = lanes
                 break
 
@@ -339,7 +347,7 @@ def queue_order(state: RunState) -> tuple[int, int]:
 
 
 class RecentStarts:
-    """The times at which the runs of a locked queue were admitted during the current period of a rate.
+    """The *starts* of a locked queue: the times at which its runs were admitted in the current period of a rate.
 
     It covers the side queue too, and corrects the stored times by the changes that the transaction has made so far.
     """
@@ -365,7 +373,8 @@ class RecentStarts:
     def nth_newest(self, rank: int) -> int | None:
         """Return the time of the `rank`-th most recent start, counted from 1; None if the period has fewer starts.
 
-        The starts of this transaction count as the most recent.
+        The starts of this transaction count as the most recent. For example, with the stored times 30, 20 and 10, of
+        which 20 is removed, and the added time 40, the ranks 1 to 3 are 40, 30 and 10.
         """
         if rank <= len(self._added):
             return self._added[-rank]
@@ -387,13 +396,17 @@ def _stored_start(transaction: Transaction, query: str, queue: str, quota: Quota
     """
     block = _block_query_arguments(transaction, queue, quota, rank)
     if (query, block) not in transaction.stored_starts:
+        # `keys` returns the first column, which here has times.
         transaction.stored_starts[query, block] = transaction.keys(query, *block)
     instants, index = transaction.stored_starts[query, block], (rank - 1) % _STARTS_PER_BLOCK
     return instants[index] if index < len(instants) else None
 
 
 def _block_query_arguments(transaction: Transaction, queue: str, quota: Quota, rank: int) -> tuple[object, ...]:
-    """Return the query arguments for the block of starts that contains a rank. The last two are limit and offset."""
+    """Return the query arguments for the block of starts that contains a rank.
+
+    They are the queue, its side queue, the start of the period, the row limit and the offset.
+    """
     return (
         queue,
         queue + SIDE_QUEUE_SUFFIX,
@@ -463,6 +476,7 @@ def requeue_if_over_rate(transaction: Transaction, key: int) -> bool:
     if oldest_start_at is None:
         return False
     transaction.apply(key, c.WaitForSlot(oldest_start_at + quota.per_ms * US_PER_MS))
+    # Keep this change even if the caller later drops its staged changes after an error.
     transaction.keep_staged()
     return True
 

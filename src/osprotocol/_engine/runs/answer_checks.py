@@ -1,10 +1,11 @@
 """The checks and the log message around a person's answer that need more than the state of its run.
 
-`decide` sees only one run and its open requests. These functions also read child runs and closed requests, and
-`_engine/run_commands.py` calls them in the transaction of the answer.
+`decide` sees only one run and its open requests. These functions also read child runs and closed requests.
+`_engine/run_commands.py` calls them in the transaction of the answer: `check_no_approval_below` before the command,
+`raise_if_decided` if the command finds no open request, and `log_answer` after it.
 
-An *interrupt* is an input request that also accepts approve and reject, meaning True and False, such as the one that
-LangGraph's ``interrupt()`` opens. See `_lifecycle/interrupts.py`.
+A `Vote` approves or rejects, and a `Respond` gives a value. An *interrupt* is an input request that also accepts a
+vote, meaning True or False, such as the request that LangGraph's ``interrupt()`` opens. See `_lifecycle/interrupts.py`.
 """
 
 from __future__ import annotations
@@ -29,12 +30,15 @@ def check_no_approval_below(transaction: Transaction, run: RunState, command: c.
     """
     if not isinstance(command, c.Vote) or command.request_id is not None:
         return
+    # These are the requests that the vote could go to: approvals and interrupts.
     if not any(map(is_interrupt, open_requests_for(run.requests, ("approval",)))):
         return
+    # The query returns the run and all its descendants.
     unfinished = [key for key, _, ended_at in transaction.rows("family", run.key) if ended_at is None]
     transaction.preload(unfinished)
     requests = (request for key in unfinished for request in transaction.state(key).requests)
     if any(request.is_open and request.kind == "approval" for request in requests):
+        # The request's id is empty, because the vote has named none.
         error = RequestNotFoundError(run.id, "", "approval")
         # `_addition` is appended to the error's message.
         error._addition = "; a child run has one, so answer that or the interrupt by its id, from 'osp inbox'"
@@ -42,9 +46,10 @@ def check_no_approval_below(transaction: Transaction, run: RunState, command: c.
 
 
 def raise_if_decided(transaction: Transaction, key: int, command: c.Vote | c.Respond | c.Delegate) -> None:
-    """Raise the error that says how the run's last request of the matching kind was decided, if it was.
+    """Raise the error that says how the run's last request of the matching kind was decided; else return.
 
-    It is called after an answer has found no open request, to replace that error with a more helpful one.
+    The caller has found no open request for an answer, and raises that less helpful error if this returns. `key` is the
+    key of the run.
     """
     kinds = _request_kinds_of(command)
     requests = [request for request in transaction.requests(key) if counts_as(request, kinds)]
@@ -76,6 +81,7 @@ def log_answer(transaction: Transaction, command: c.Command, decision: Decision)
     # The reply to these commands is the request that they have answered.
     if not is_recorded or not is_interrupt(decision.reply):
         return
+    # A large answer is no short refusal such as "no".
     if isinstance(command, c.Respond) and is_large(command.answer):
         return
     answer = decode(decision.reply.answer)

@@ -1,9 +1,13 @@
 """Stores the change from one chapter of a run to the next, and carries a chapter into a retry or fork.
 
 With `ctx.continue_with`, a long-lived run begins again with new input, like Temporal's continue-as-new. Each such
-stretch of its journal is a *chapter*, and replay reads only the current one. So that the run does not grow without
-bound, a new chapter also deletes the oldest events, with the requests, messages and large values that only they needed.
-`RunState.chapter` is the number of the event with which the current chapter began.
+stretch of its journal is a *chapter*, and replay reads only the current chapter. Every chapter but the first begins
+with a `CONTINUED` event. `RunState.chapter` is the number of the event that began the current chapter, and not a count
+of chapters.
+
+The worker's completer calls `begin_next`. So that the run does not grow without bound, that also deletes the oldest
+events, with the requests, messages and large values that only they needed. The other public functions are for
+`retry_fork.py` and `inheritance.py`, where the *source* is the run that is retried or forked.
 """
 
 from __future__ import annotations
@@ -50,6 +54,7 @@ def begin_next(
     request_ids = [str(decode(event.value)["requestId"]) for event in openings]
     decision = transaction.apply(key, c.ContinueWith(epoch, chapter, input, tuple(request_ids)))
     for event, request_id in zip(openings, request_ids, strict=True):
+        # The digest lets the new chapter recognize the same question, and reuse the request.
         transaction.apply(key, c.CarryOver(request_id, event.digest or ""))
     # The new chapter uses the same positions again. Detach the received messages from theirs, so that no wait gets one
     # a second time.
@@ -69,7 +74,8 @@ def _opening_events(transaction: Transaction, key: int, positions: Collection[st
 def _prune_earlier(transaction: Transaction, state: RunState, previous_start: int) -> None:
     """Delete the events that have fallen out of the retained range since the previous chapter began.
 
-    `previous_start` is the number of that chapter's first event.
+    `previous_start` is the number of that chapter's first event. For example, if events were retained from 3,000 then
+    and are from 4,000 now, this deletes the events 3,000 to 3,999.
     """
     delete_from = _retained_from(previous_start)
     delete_before = _retained_from(state.chapter)
@@ -97,10 +103,10 @@ def _retained_from(chapter_start: int) -> int:
 
 
 def _republish_state(transaction: Transaction, key: int, retained_from: int) -> list[Event]:
-    """Publish again each state whose newest event is about to be deleted. Return those old events.
+    """Publish again each published value whose newest event is about to be deleted. Return those old events.
 
-    A *state* here is a named value that the run's code has published for readers; see `_store/published.py`.
-    A state that this transaction has already published anew is left out.
+    The run's code publishes named values for readers; see `_store/published.py`. A value that this transaction has
+    already published anew is left out.
     """
     unstored = [event for run in transaction.dirty_runs if run.state.key == key for event in run.events]
     renewed_names = {event.name for event in unstored if event.type == PUBLISHED}
@@ -113,13 +119,14 @@ def _republish_state(transaction: Transaction, key: int, retained_from: int) -> 
 
 def _forget_read_messages(transaction: Transaction, state: RunState) -> None:
     """Delete the messages that earlier chapters of a run received, once they are older than `MIN_RETENTION_US`."""
-    # A topic is the JSON of a message's name and key. This LIKE pattern matches the topics whose key addresses this
-    # run.
+    # A topic is the JSON of a message's name and key. A message to this run has `key_root_id` as its key, which is the
+    # id of the run, or of the first run whose work it continues.
     own_topics_pattern = f'%,"{state.key_root_id}"]'
     cutoff = transaction.now - MIN_RETENTION_US
     has_deleted = transaction.try_execute("forget_read_messages", state.key, cutoff, own_topics_pattern)
     if has_deleted:
         delete_unused_values(transaction, {digest for (digest,) in transaction.rows("delete_uses_of_messages")})
+    # Drop the rows which say that the run has received a message that no longer exists.
     transaction.execute("forget_taken", state.key)
 
 
@@ -145,6 +152,7 @@ def first_input(transaction: Transaction, key: int, events: list[Event]) -> str 
     """
     if events[0].type != CONTINUED:
         return events[0].value
+    # Read one event after number 0.
     rows = transaction.rows("events_of_run", key, 0, 1)
     first = event_in_journal_row(rows[0]) if rows else None
     if first is None or first.number != 1:
@@ -153,10 +161,11 @@ def first_input(transaction: Transaction, key: int, events: list[Event]) -> str 
 
 
 def origin_fields(state: RunState, *, repeats: bool) -> dict[str, str]:
-    """Return the fields that a retry or fork adds to its `RunState.origin` if its source is in a later chapter.
+    """Return the fields that a retry or fork adds to its `RunState.origin`; none if its source is in chapter one.
 
-    ``chapter`` is the seed of the chapter's random values, and ``steps`` is the prefix of its idempotency keys. A run
-    that `repeats` the source's work on purpose gets no ``steps``, and so has idempotency keys of its own.
+    `state` is that of the source. ``chapter`` is the seed of the chapter's random values, and ``steps`` is the prefix
+    of its idempotency keys. A run that `repeats` the source's work on purpose, as a fork does, gets no ``steps``, and
+    so has idempotency keys of its own.
     """
     if state.chapter_seed is None:
         return {}

@@ -1,16 +1,19 @@
 """Finds deadlocks: runs that hold the slots of a limit while they wait for runs that can get no slot.
 
 For example, a run holds the only slot of limit A and awaits a child run under limit B, while the holder of B's only
-slot awaits a child run under A. Nothing is stored about a deadlock. Each read derives it, so that views and incidents
-can report it.
+slot awaits a child run under A. Nothing is stored about a deadlock. Views derive it with `blocking_cycle`, and
+incidents with `all_cycles`. Both return a deadlock as a *cycle*, the tuple of its `SlotHolder`s.
 
-The search follows three kinds of waits. A queued run or step waits for the runs that hold the slots of its limit's
-queue. A parent waits for its children. A step that holds a slot waits for the run that its worker has stored for it;
-see `_engine/worker/awaiting_slots.py`. A run is deadlocked if nothing that it waits for, directly or indirectly, can
-make progress. Anything that may end a wait, such as a timer or a person, counts as progress. In doubt, the search
-assumes progress, because a false report tells people to cancel a healthy run.
+The search follows three kinds of waits:
 
-A *moving* child (`RunState.children_moving`) is an unfinished child run that is not awaiting a person.
+- A queued run or step waits for the runs that hold the slots of its limit's queue.
+- A parent waits for its *moving* children, which are unfinished and not awaiting a person. `children_moving` counts
+  them, and `children_waiting` counts the children that await a person.
+- A step that holds a slot waits for the run that its worker has stored; see `_engine/worker/awaiting_slots.py`.
+
+A run is deadlocked if nothing that it waits for, directly or indirectly, can make progress. Anything that may end a
+wait, such as a timer or a person, counts as progress. In doubt, the search assumes progress, because a false report
+tells people to cancel a healthy run.
 
 Columns, queries and messages call a limit's queue ``line`` and a slot ``place``.
 """
@@ -86,6 +89,7 @@ def may_be_blocked(reader: Reader, run: RunState) -> bool:
         return True
     if run.executing or not _is_idle(run):
         return False
+    # The state of each step limit for which a step of the run is waiting.
     limits = [limit_state(reader, wait.queue_name) for wait in step_waits_of(reader, run)]
     return bool(limits or run.children_moving) and all(limit is not None and limit.is_full for limit in limits)
 
@@ -140,6 +144,7 @@ class _DeadlockSearch:
 
     def _has_unseen_timer(self, run: RunState) -> bool:
         """Return whether a sleep or a timeout that `_is_idle` cannot see will end the wait of a run."""
+        # `timeout_at` is when a run times out, if it has a timeout. An ancestor's timeout ends the wait too.
         if self._involves_steps and any(map(timeout_at, (run, *ancestors(run, self._reader.load)))):
             return True
         # The row of a run that is still in a worker's memory does not show that it sleeps.
@@ -164,12 +169,15 @@ class _DeadlockSearch:
         """Return a holder for each slot of the blocked step queues that the search has met."""
         slots = sorted({slot for slots in self._step_slots_by_queue.values() for slot in slots})
         return [
-            SlotHolder(self._run_by_key[run].id, self._run_by_key[run].workflow, limit, step)
-            for run, limit, step in slots
+            SlotHolder(self._run_by_key[run_key].id, self._run_by_key[run_key].workflow, limit, step)
+            for run_key, limit, step in slots
         ]
 
     def _awaited_by(self, run: RunState) -> list[int]:
-        """Return the keys of the runs of which one must progress before `run` can; empty if it depends on none."""
+        """Return the keys of the runs that `run` waits for; empty if `run` may progress by itself.
+
+        The progress of any of those runs counts as progress of `run`.
+        """
         if admission.is_queued(run):
             return self._holders_of_run_limit(run)
         if not _is_idle(run):
@@ -200,9 +208,10 @@ class _DeadlockSearch:
         return not self._involves_steps and bool(self._reader.rows_for_display("holder_without_children", (queue,)))
 
     def _awaited_by_steps(self, run: RunState) -> list[int] | _Verdict:
-        """Return the keys of the runs that a run's steps wait for, or `_MAY_PROGRESS` if the run may go on anyway.
+        """Return the keys of the runs that a run's steps wait for, or `_MAY_PROGRESS` if the run may continue anyway.
 
-        An empty list says only that no step's limit is involved. The run may still be blocked by its children.
+        This also sets `_involves_steps` if a step waits for a slot. An empty list says only that no step waits for a
+        run: the run may still be blocked by its children.
         """
         queues = dict.fromkeys(wait.queue_name for wait in step_waits_of(self._reader, run))
         self._involves_steps |= bool(queues)
@@ -231,13 +240,18 @@ class _DeadlockSearch:
         return sorted(keys) if len(keys) == len(run_ids) else _MAY_PROGRESS
 
     def _blocking_slots(self, queue: str) -> list[_HeldStepSlot]:
-        """Return the slots of a step queue if all are taken and each of their steps awaits a run; otherwise empty."""
+        """Return the slots of a step queue if all are taken and each of their steps awaits a run; otherwise empty.
+
+        The slots are also recorded in `_step_slots_by_queue`, from which `_step_holders` reports them.
+        """
         if queue not in self._step_slots_by_queue:
             limit, rows = limit_state(self._reader, queue), self._reader.rows_for_display
             if limit is None or not limit.is_full or rows("step_slot_without_wait", (queue,)):
                 return []
             holders = rows("step_slot_holders", (queue,))
-            self._step_slots_by_queue[queue] = [_HeldStepSlot(run, limit.name, step) for run, step, _ in holders]
+            self._step_slots_by_queue[queue] = [
+                _HeldStepSlot(run_key, limit.name, step) for run_key, step, _ in holders
+            ]
         return self._step_slots_by_queue[queue]
 
 

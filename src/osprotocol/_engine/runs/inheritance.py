@@ -1,13 +1,17 @@
 """Copies the records that a retry or fork keeps from its source into the new run's journal.
 
-`kept_records.py` decides what is kept, and returns it as a `History`. This module turns that history back into
-`InheritJournal` commands, so that reading the new journal yields the same history, and the new run does not need the
-source's journal.
+`kept_records.py` decides what is kept, and returns it as a `History` (`_runtime/replay/history.py`). This module is the
+inverse of `_runtime/replay/reader.py`: it turns that history into `InheritJournal` commands, so that reading the new
+journal yields the same history, and the new run does not need the source's journal.
 
-A history has records at positions, which are replayed, and *leftovers*, which have lost their positions. A *reusable*
-leftover gives its outcome to the same call. An *undone* step is executed again with the same idempotency key. A
-*displaced* step has used the key of its position, so a different step there needs another key. See `History` for
-details.
+A *record* is what the journal says about one operation: a start event (`begun`), an outcome event (`completed`), or
+both. The records in `History.recorded` have positions, and are replayed. The *leftovers* have lost their positions:
+
+- `reusable`: the outcome goes to the same call, at any position. Such a record is copied as *offered*.
+- `undone`: the step is executed again, with the same idempotency key. It is copied as *forgotten*. This has nothing to
+  do with the undos of a saga.
+- `displaced`: the step has used the idempotency key of its position, so a different step there needs another key. It is
+  copied as forgotten too.
 """
 
 from __future__ import annotations
@@ -56,29 +60,37 @@ def _name_source_in_failures(source: RunState, kept: History) -> None:
     """Add the id of `source` to each kept failure that does not have the id of an earlier run yet.
 
     An error's text names its run, and the code may have passed that text to a step. So the new run has to replay the
-    error with the same text.
+    error with the same text. The failure of a child run is left as it is.
     """
     for record in (*kept.recorded.values(), *kept.reusable):
         failure = None if record.kind == "child" else record.failure
         if failure is not None:
+            # `**failure` comes last, so an id that the failure already has wins.
             record.set_value(encode({FAILED_RUN_FIELD: source.id, **failure}))
 
 
 def _copy_commands(kept: History) -> Iterator[c.InheritJournal]:
-    """Yield the commands after which reading the new run's journal yields the history `kept`."""
+    """Yield the commands after which reading the new run's journal yields the history `kept`.
+
+    The leftovers must come before the records that keep their positions. A leftover is written at its old position and
+    then set aside, which would also remove a kept record that was already there.
+    """
+    # The answers that the source has given to calls from outside. They have no position, hence the None.
     answers = tuple(c.Entry(ANSWERED, None, answer.name, value=answer.value) for answer in kept.call_answers.values())
     if answers:
         yield c.InheritJournal(answers)
     yield from _copy_commands_for_leftovers(kept)
     value_by_patch = {**kept.patches, **kept.markers.stored}
-    # Patches and markers are both stored as `PATCH` events. Sorting by text only makes the order reproducible.
+    # A patch is a `ctx.patched` that returned True, and a marker is a fact of the runtime. Both are stored as `PATCH`
+    # events. Sorting by text only makes the order reproducible.
     patches = tuple(
         c.Entry(PATCH, position, name, value=value_by_patch[position, name])
         for position, name in sorted(value_by_patch, key=str)
     )
     if kept.recorded or patches:
         yield c.InheritJournal((*_entries(kept.recorded.values()), *patches))
-    # Pass on which steps were or may have been running, except for the steps whose results arrived late.
+    # Pass on which steps were running (`interrupted`), or may have been when a worker died (`crashes`). A step in
+    # `late` is left out: it returned after the run had stopped waiting, so its result is known.
     running = (step for position, step in kept.interrupted.items() if position not in kept.late)
     if interruptions := tuple(entries_for_retry(running, kept.crashes)):
         yield c.InheritJournal(interruptions)
@@ -87,10 +99,12 @@ def _copy_commands(kept: History) -> Iterator[c.InheritJournal]:
 def _copy_commands_for_leftovers(kept: History) -> Iterator[c.InheritJournal]:
     """Yield the commands that copy the leftovers of a history.
 
-    A journal can only record an operation at a position. So each command writes a layer of records, and sets them aside
-    at once by listing their positions as forgotten or offered.
+    A journal can only record an operation at a position. So each command writes a layer of records, followed by a
+    ``run.offered`` event that lists their positions as forgotten or offered. At that event, the reader sets the records
+    aside. Until the next claim, it then takes all records for copies, and not for steps that were executed again.
     """
-    # Discarded sagas leave no records, but the new run has to know that it repeats something.
+    # These are the positions of the rolled-back sagas whose records a retry has dropped. The new run has to know that
+    # it repeats something there.
     if kept.markers.discarded:
         yield c.InheritJournal(forgotten=tuple(kept.markers.discarded))
     # The unfinished steps come first. They let the new run recognize the same call, and keep its idempotency key.
@@ -103,8 +117,8 @@ def _copy_commands_for_leftovers(kept: History) -> Iterator[c.InheritJournal]:
 def _unfinished_steps(kept: History) -> Iterable[Recorded]:
     """Return the undone and displaced steps to copy: the newest record for each call and idempotency key.
 
-    Each copy lets one call of the new run take its idempotency key. So a displaced step that was executed again is left
-    out. Its copy would give that key to a second call, and would be passed on to every later retry.
+    Each copy lets one call of the new run take over the step's idempotency key. A displaced step that was executed
+    again has already passed its key on, and is left out, or two calls would get the same key.
     """
     executed_again = set(map(_call_of, (*kept.recorded.values(), *kept.reusable)))
     displaced = (step for step in kept.displaced.values() if _call_of(step) not in executed_again)
@@ -112,6 +126,7 @@ def _unfinished_steps(kept: History) -> Iterable[Recorded]:
     undone = (step for step in kept.undone if id(step) not in kept.reusable.by_id)
     newest: dict[object, Recorded] = {}
     for step in (*displaced, *undone):
+        # `step.key` is the idempotency key; None if that derives from the position.
         call_with_key = _call_of(step), step.key
         newest.pop(call_with_key, None)  # moves the entry to the end, so the tries stay in order
         newest[call_with_key] = step
@@ -123,17 +138,20 @@ def _call_of(record: Recorded) -> tuple[str, str, str | None, str | None]:
     return record.position, record.kind, record.name, record.digest
 
 
-def _log_warnings(transaction: Transaction, key: int, source: RunState, kept: History) -> None:
+def _log_warnings(transaction: Transaction, run_key: int, source: RunState, kept: History) -> None:
     """Log warnings to the new run about kept work that may be incomplete, and finished work that it may repeat."""
-    warnings = [late.reuse_warning for late in kept.reusable if late.is_unverified]
-    if kept.discarded_results and is_retry(transaction.state(key)):
+    # Old releases only: up to 0.4.0, a late result may come from a step that gave up early (`is_unverified`).
+    warnings = [record.reuse_warning for record in kept.reusable if record.is_unverified]
+    # These steps returned after they had seen their stop signal. A fork is meant to repeat steps, and needs no warning.
+    if kept.discarded_results and is_retry(transaction.state(run_key)):
         warnings += warnings_for_retry(kept)
+    # These calls may have undone work that the new run keeps.
     if kept.finished_cleanups:
         warnings.append(cleanup_warning(kept.finished_cleanups))
     if cleanup_problem(source) is not None:
         warnings.append(f"the unfinished cleanup of run {source.id} may have undone steps that this run keeps")
     for text in dict.fromkeys(warnings):
-        transaction.log(LogRow(key, transaction.now, "warning", text, attempt=1))
+        transaction.log(LogRow(run_key, transaction.now, "warning", text, attempt=1))
 
 
 class _Layer(NamedTuple):
@@ -172,12 +190,18 @@ def _entries(records: Iterable[Recorded]) -> tuple[c.Entry, ...]:
 def _entries_of(record: Recorded) -> Iterator[_NumberedEntry]:
     """Yield the entries that copy one record: its start, its outcome, and its `ACCEPTED` events.
 
-    An `ACCEPTED` event names a changed call for which the record may stand too.
+    What is copied of the start depends on the record:
 
-    The start of a completed step is left out, unless the step is a `ctx.start`, whose start event has the id of the
-    started run. The start of an unfinished step keeps only its idempotency key.
+    - Not a step (a sleep, a request, a child run): the start event with its own type, name and value.
+    - A `ctx.start`: ``step.started`` with its value, which has the id of the started run.
+    - An unfinished step: ``step.started`` with only the idempotency key, or no value if the key derives from the
+      position.
+    - A completed step: nothing.
+
+    An `ACCEPTED` event names a changed call for which a person has accepted the record too.
     """
     if (begun := record.begun) is not None:
+        # `stored_digest` is the call's digest with its details, exactly as the journal has it.
         started = c.Entry("step.started", record.position, record.name, record.stored_digest, value=begun.value)
         if record.kind != "step":
             opening = started._replace(type=begun.type, name=begun.name, started_at=begun.started_at)
@@ -188,12 +212,21 @@ def _entries_of(record: Recorded) -> Iterator[_NumberedEntry]:
             key_only = None if record.key is None else encode({IDEMPOTENCY_KEY_FIELD: record.key})
             yield _NumberedEntry(begun.number, started._replace(value=key_only))
     if record.completed is not None:
-        last = record.completed
+        outcome_event = record.completed
         # Always set a start time, because an outcome without one means that it was reused from a leftover.
-        started_at = last.started_at or last.at
+        started_at = outcome_event.started_at or outcome_event.at
+        # The fields are type, position, name, digest, started_at, value, at and title. Passing `at` keeps the original
+        # time.
         outcome = c.Entry(
-            last.type, last.position, last.name, record.stored_digest, started_at, last.value, last.at, last.title
+            outcome_event.type,
+            outcome_event.position,
+            outcome_event.name,
+            record.stored_digest,
+            started_at,
+            outcome_event.value,
+            outcome_event.at,
+            outcome_event.title,
         )
-        yield _NumberedEntry(last.number, outcome)
+        yield _NumberedEntry(outcome_event.number, outcome)
         for name, digest in record.accepted:
-            yield _NumberedEntry(last.number, c.Entry(ACCEPTED, last.position, name, digest))
+            yield _NumberedEntry(outcome_event.number, c.Entry(ACCEPTED, outcome_event.position, name, digest))

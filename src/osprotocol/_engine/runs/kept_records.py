@@ -1,14 +1,16 @@
 """Decides which records of a run its retry or fork keeps, and rejects a run that cannot be continued.
 
-A manual *retry* is a new run that continues a failed or cancelled run. It keeps what the failure has left valid, as
-`plan_retry` determines. A *fork* is a new run that keeps the journal up to a chosen step. `retry_fork.py` calls these
-functions, and `inheritance.py` copies the resulting `History` to the new run.
+`retry_fork.py` calls these functions, and `inheritance.py` copies the resulting `History` to the new run.
+
+- A manual *retry* continues a failed or cancelled run, and keeps what the failure has left valid: `kept_for_retry`,
+  then `check_children`. The *plan* (`_runtime/replay/retry_plan.py`) says which operations are *forgotten* and executed
+  again, and which are *offered* for reuse. `rollbacks.py` has the rules for sagas.
+- A *fork* keeps the journal up to a chosen step: `last_event_to_copy`, then `kept_for_fork`.
 
 A run's *cleanup* is what its code did after it received a cancel. Cleanup steps may have undone earlier work, whose
 results a retry would still replay. So a run cannot be retried once such a step has begun.
 
-A *call* here is a step or a child run, the operations that can have effects. `_runtime/replay/retry_plan.py` explains
-the plan, and `rollbacks.py` the rules for sagas.
+A *call* here is a step or a child run, the operations that can have effects. A *block* is one use of `ctx.saga`.
 """
 
 from __future__ import annotations
@@ -58,11 +60,14 @@ def kept_for_retry(transaction: Transaction, state: RunState, events: list[Event
         raise InvalidTransitionError(state.id, "retry", state.status.value, obstacle)
     if cleanup.has_run:
         raise InvalidTransitionError(state.id, "retry", state.status.value, f"its cleanup steps have run; {_USE_FORK}")
+    # Mark the calls in rolled-back sagas that may run again only if a person confirms it. `note_patch` also takes
+    # markers.
     for note in rollbacks.calls_to_confirm(transaction, history, plan, is_automatic=False):
         history.note_patch(note.position or "", note.name or "", note.value)
     # Apply the plan: its operations lose their positions, so that the new run executes or reuses them.
     history.note_cleanups(finished_cleanups(history, plan))
     history.set_aside(plan.forgotten, plan.offered)
+    # These at-most-once steps were stopped midway, so the new run asks a person whether they had their effect.
     history.put_in_doubt(plan.cut_off)
     history.set_aside_unfinished()
     return history
@@ -77,6 +82,7 @@ def plan_for_retry(state: RunState, events: list[Event]) -> tuple[History, Retry
 
 
 def _plan(state: RunState, cleanup: _Cleanup) -> tuple[History, RetryPlan]:
+    """Return a run's history without its cleanup, and the plan for a retry after a failure, timeout or cancel."""
     history = read_journal(cleanup.events_without_cleanup())
     causes = _causes_of_end(state, history)
     if causes is None:
@@ -95,9 +101,12 @@ def may_reject_retry(transaction: Transaction, state: RunState) -> bool:
         return True
     run: RunState | None = state
     while run is not None:
+        # The highest format of the run and its descendants, and how many descendants are unfinished, cancelled or
+        # continued. A run below the format `SAGAS` has no saga.
         [(highest_format, notable_children)] = transaction.rows("family_summary", run.key)
         if highest_format >= SAGAS or notable_children:
             return True
+        # Continue with the run from which this run was retried or forked.
         run = None if run.origin is None else transaction.find(decode(run.origin)["runId"])
     return False
 
@@ -128,11 +137,11 @@ class _Cleanup:
         return self._since_cancel[0]
 
     def _harmless_handlers(self, history: History) -> set[str]:
-        """Return the positions of the operations that follow a saga which was rolled back after the cancel.
+        """Return the positions of the harmless *handlers*: the operations after a saga that the cancel rolled back.
 
-        A step in an ``except`` block around the saga is an example. These operations are harmless if the retry keeps no
-        step or child run that they could have undone, and the retry then treats them like the handlers of a failure.
-        Otherwise the result is empty, and they count as cleanup.
+        An example is a step in an ``except`` block around the saga. Handlers are harmless if the retry keeps no step or
+        child run that they could have undone. The retry then treats them like the handlers of a failure. Otherwise the
+        result is empty, and they count as cleanup.
         """
         interrupted = [
             position
@@ -151,9 +160,12 @@ class _Cleanup:
     def events_without_cleanup(self) -> list[Event]:
         """Return the run's events without those of the cleanup.
 
-        Some events after the cancel stay: late results, postponements, the markers of checkpoints, the harmless
-        handlers, and the records of incomplete sagas. Unless `has_run` is true, a step that ended after the cancel had
-        begun before it.
+        These events after the cancel stay:
+
+        - late results, which steps returned after the run had stopped waiting for them;
+        - postponements, which say that a step did not begin after all;
+        - the markers of checkpoints;
+        - the harmless handlers, and the records of incomplete sagas.
         """
         later = (
             event
@@ -163,6 +175,7 @@ class _Cleanup:
             or event.position in self._handlers
             or block_of(event.position or "", self._incomplete_sagas)
         )
+        # Old releases only: `without_cancelled_children` corrects their journals.
         return [*without_cancelled_children(self._before_cancel), *later]
 
     @property
@@ -184,6 +197,7 @@ class _Cleanup:
             elif event.type == STEPS_RUNNING:
                 cancelled_at = to_iso(self._cancel_event.at)
                 steps = decode(event.value)["steps"]
+                # A step's "key" is its position, and ISO times can be compared as text.
                 yield from ((step["key"], step["name"]) for step in steps if step["startedAt"] >= cancelled_at)
 
     def _is_of_saga(self, position: str) -> bool:
@@ -202,6 +216,7 @@ def _causes_of_end(state: RunState, history: History) -> tuple[str, ...] | None:
     run.
     """
     details = (decode(state.error) or {}).get("details") or {}
+    # The failure of an operation ended the run. "others" are the positions of further failures that led to the error.
     if "position" in details:
         return details["position"], *details.get("others", ())
     if state.status is RunStatus.FAILED and "timeoutMs" not in details:
@@ -230,6 +245,7 @@ def check_children(transaction: Transaction, state: RunState, kept: History) -> 
         InvalidTransitionError: the newest retry of such a child has not ended, or the child's cleanup steps have run.
     """
     for record in kept.reusable:
+        # The retry continues only the child runs that have a start and no outcome.
         if record.kind != "child" or record.completed is not None or record.begun is None:
             continue
         child = last_successor(transaction.find, decode(record.begun.value)["runId"])
@@ -255,12 +271,13 @@ def last_event_to_copy(events: list[Event], after_step: str | None) -> int:
     if after_step is None:
         return 0
     history = read_journal(events)
-    last = _named_step(events, history, after_step).last.number
+    last_number = _named_step(events, history, after_step).last.number
+    # The run has no saga.
     if not history.counts[saga_records.STARTED]:
-        return last
-    last = _with_ends_of_sagas(history, last)
-    _check_no_saga_is_open([event for event in events if event.number <= last], after_step)
-    return last
+        return last_number
+    last_number = _with_ends_of_sagas(history, last_number)
+    _check_no_saga_is_open([event for event in events if event.number <= last_number], after_step)
+    return last_number
 
 
 def _with_ends_of_sagas(history: History, step_number: int) -> int:
@@ -268,14 +285,14 @@ def _with_ends_of_sagas(history: History, step_number: int) -> int:
 
     This lets a fork name the last step of a saga. Only registered undos and generated values may lie in between.
     """
-    last = step_number
+    last_number = step_number
     later = (record.last for record in history.recorded.values() if record.last.number > step_number)
     for event in sorted(later, key=lambda event: event.number):
         if event.type == saga_records.COMPLETED:
-            last = event.number
+            last_number = event.number
         elif event.type not in (saga_records.UNDO_REGISTERED, "value.recorded"):
             break
-    return last
+    return last_number
 
 
 def _check_no_saga_is_open(kept: list[Event], after_step: str) -> None:

@@ -1,15 +1,16 @@
 """Handles runs that meet newly deployed code: wakes parked runs for their messages, and logs version changes.
 
 A parked run wakes only for the messages that its code was waiting for. New code may wait for a message that the old
-code ignored, so a parked run with an unread message is woken once for the newest code.
+code ignored, so a parked run with an unread message is woken once for the newest code:
 
-Three callers check for that. The sender of a message checks the runs that it addresses. A worker checks all parked runs
-when the deployed code changes, and each run that it parks while other workers have different code. Once the newest code
-has executed a run, no message wakes the run in this way.
+1. `wake_for_messages` is called by the sender of a message (`_engine/messenger.py`), and by a worker when the deployed
+   code changes. A worker that parks runs while others have different code calls `wake_parked`.
+2. A worker with older code leaves the woken run alone, because of `is_woken_for_other_code`.
+3. Once the newest code has executed the run, `newer_code` returns None, and no message wakes the run in this way.
 
-Three values identify a workflow's code; see `Definition` in `_runtime/peers.py`:
+Three values identify a workflow's code in a worker's `Definition` (`_runtime/peers.py`):
 
-- The *version* is what the workflow declares, if anything.
+- The *version* is what the workflow declares, if anything, such as ``"2"``.
 - The *code* is the version, or a digest of the source if there is no version.
 - The *source version* is like the code, but also changes with an edit that keeps the version. It decides what is new.
 """
@@ -39,14 +40,18 @@ def _last_claim(transaction: Transaction, run: RunState) -> Any:
 
 
 def newer_code(transaction: Transaction, run: RunState) -> str | None:
-    """Return the newest source version with which a live worker would execute a run, if the run should try it.
+    """Return the source version for which a run should be woken: the newest with which a live worker would execute it.
 
-    Workers with the version that the run started with take precedence. Returns None if no worker would execute the run,
-    or if the newest code has executed it last. It is also None if the newest code did not match the journal, and the
-    code that executed the run last is still deployed.
+    Workers with the version that the run started with take precedence. The result is None in these cases:
+
+    - No worker would execute the run.
+    - The newest source version has executed the run last.
+    - The newest code has already failed to replay the journal, and the code that executed the run last is still
+      deployed.
     """
     transaction.expect_read("last_claim", run.key)  # This lets both queries share a round trip.
     worker_rows = transaction.rows("living_workers")
+    # With `own_key=None`, no worker is left out, not even that of this process.
     definitions = definitions_elsewhere(
         worker_rows, own_key=None, run=run, load=transaction.state_if_any, now=_BEFORE_ALL_HEARTBEATS
     )
@@ -83,6 +88,7 @@ def _newest_of(transaction: Transaction, workflow: str, source_versions: list[st
     """
     oldest_first = []
     # The query returns all workers, including those that have ended, in the order in which they registered.
+    # `accepts` is the JSON in which a worker lists its workflows.
     for _status, accepts in transaction.rows("code_of_workers"):
         definition = imported_definitions_in(accepts).get(workflow)
         if definition is not None:
@@ -91,7 +97,7 @@ def _newest_of(transaction: Transaction, workflow: str, source_versions: list[st
 
 
 def wake_for_messages(transaction: Transaction, keys: Iterable[int]) -> None:
-    """Wake each of these runs that older code has parked and that has an unread message."""
+    """Wake each run among `keys` that older code has parked and that has an unread message."""
     transaction.for_each(_wake, list(keys))
 
 
@@ -103,7 +109,7 @@ def _wake(transaction: Transaction, key: int) -> None:
 
 
 def wake_parked(transaction: Transaction, keys: list[int]) -> None:
-    """Call `wake_for_messages` for runs that a worker has just parked. One query first excludes those without any."""
+    """Call `wake_for_messages` for runs that a worker has just parked, skipping the runs that have no messages."""
     wake_for_messages(transaction, transaction.keys("runs_with_messages", encode(keys)))
 
 
@@ -132,14 +138,14 @@ def log_version_change(transaction: Transaction, run: RunState, version: str | N
     """
     claims = [event.value for event in events if event.type == "run.claimed"]
     previous_claim = decode(claims[-1]) if claims else _last_claim(transaction, run)
-    previous = previous_claim.get("code") or run.version
-    if previous == version:
+    previous_code = previous_claim.get("code") or run.version
+    if previous_code == version:
         return
-    # The previous code may be a digest of the source, and is known to be a version only if the run started with it. A
-    # change from one digest to another is a mere edit.
-    if version is None and previous != run.version:
+    # `previous` may be a digest of the source, and is known to be a version only if the run started with it. So a move
+    # to code without a version is logged only from that version. Anything else may be a mere edit.
+    if version is None and previous_code != run.version:
         return
     target = "code without a version" if version is None else f"version {version!r}"
     transaction.log(
-        LogRow(run.key, transaction.now, "info", f"moved from version {previous!r} to {target}", run.attempt)
+        LogRow(run.key, transaction.now, "info", f"moved from version {previous_code!r} to {target}", run.attempt)
     )

@@ -2,11 +2,14 @@
 
 ``when_full`` says what a start does when its limit is reached: ``wait`` in the queue, ``join`` an existing run instead
 of starting, ``replace`` the queued runs, or ``cancel`` the oldest runs. It considers the *active* runs of the queue,
-which are those that have a slot or are queued, whether stored or part of the same commit. A run that is being cancelled
-or is not due yet is not active.
+which have a slot or are queued, whether stored or part of the same commit. A run that is being cancelled or is not due
+yet is not active.
 
-`admission.py` has the queues and slots themselves. In stored names, ``line`` is a run's queue, and ``placed_at`` is
-when the run got its slot.
+`start.py` calls `apply_when_full` before it stores a run. A start in the application's own transaction cannot lock the
+queue, so `admit_queued_runs` applies its ``cancel`` or ``replace`` later, when the run *arrives* in the queue.
+
+`admission.py` has the queues and slots themselves. A run's `line` is its queue, and `placed_at` is when it got its
+slot. A quota allows `runs` at a time, and `starts` per period.
 """
 
 from __future__ import annotations
@@ -49,8 +52,8 @@ def admit_queued_runs(transaction: Transaction) -> None:
     prefetched_lanes = None
     for index, queue in enumerate(queues):
         lanes = paused_lanes(transaction)
-        # The queries exclude the paused lanes (see `paused_runs.py`) that were met so far, so a new lane changes their
-        # arguments.
+        # The prefetch only saves round trips. Its queries exclude the paused lanes that were met so far, so a new lane
+        # changes their arguments. A lane is a workflow together with a worker queue; see `paused_runs.py`.
         has_new_lanes = lanes != prefetched_lanes
         # A paused run in the first queue makes `fill` take a lock, even if the pause turns out to be over. A new lock
         # drops all prefetched rows.
@@ -92,7 +95,10 @@ def apply_when_full(transaction: Transaction, start: c.Start, when_full: str) ->
 
 
 def _run_to_join(transaction: Transaction, start: c.Start, queue: str) -> RunState | None:
-    """Return the run that a start joins; None if the locked queue has room, or has no run of the same workflow."""
+    """Admit the runs of a locked queue, and return the run that a start joins.
+
+    Returns None if the queue has room, or has no run of the same workflow.
+    """
     quotas = admission.Quotas(admission.rows_in(transaction))
     # Admit the earlier starts of this commit first, so that they count as they would after their own commits.
     admission.fill(transaction, queue, quotas)
@@ -145,6 +151,7 @@ def _cancel_displaced_runs(
         is_full = quota.runs is not None and admission.count_taken_slots(transaction, queue) + len(queued) >= quota.runs
         displaced = queued if is_full or is_rate_exhausted else []
     for run in displaced:
+        # With `following`, ``before_cancel`` cannot veto the cancel, and a run that has ended is no error.
         transaction.apply(run.key, c.Cancel(f"run:{new.id}", "another run replaced it", following=True))
 
 
@@ -161,10 +168,10 @@ def _is_rate_exhausted(transaction: Transaction, queue: str, quota: Quota, activ
 
 
 def _active_runs(transaction: Transaction, queue: str, count: int, workflow: str | None = None) -> list[RunState]:
-    """Return the active runs of a queue, oldest first; with `workflow`, only the runs of that workflow.
+    """Cancel the expired runs of a queue, so that no start joins them, and return its active runs, oldest first.
 
-    The list may be incomplete, but has at least `count` runs with a slot and `count` queued runs, if so many exist.
-    Expired runs that no worker has cancelled yet are cancelled here, so that no start joins them.
+    With `workflow`, only the runs of that workflow count. The list may be incomplete, but has at least `count` runs
+    with a slot and `count` queued runs, if so many exist.
     """
     while True:
         runs = _read_active_runs(transaction, queue, count, workflow)
@@ -172,6 +179,7 @@ def _active_runs(transaction: Transaction, queue: str, count: int, workflow: str
         if not expired:
             return runs
         for run in expired:
+            # The run's due timer is its expiry, which cancels it.
             transaction.apply(run.key, c.TimerDue())
 
 

@@ -1,8 +1,10 @@
 """Previews an action on a run: whether the action would be accepted, and which sagas a retry would repeat.
 
-The console offers only the actions that would succeed. To avoid a second copy of their rules, this module executes the
-real rules in a `PreviewTransaction`, which is a transaction on a reader's snapshot that stores nothing. A `ReadBudget`
-bounds how much a preview may read.
+The console offers only the actions that would succeed. To avoid a second copy of their rules, `rejection_of` executes
+the real rules in a `PreviewTransaction` (`_store/preview.py`), which reads a snapshot and stores nothing. A
+`ReadBudget` bounds how much a preview may read.
+
+`read_repeated_sagas` lets the console and the terminal say that a retry executes rolled-back sagas again.
 """
 
 from __future__ import annotations
@@ -47,6 +49,7 @@ def rejection_of(
         OverBudgetError: the answer needs more reads than the budget allows, so only trying the command can show it.
     """
     try:
+        # A preview creates no run, so the new run needs no id. `again` allows a second retry of the same run.
         match command:
             case Fork(by, after_step):
                 fork = retry_fork.NewRun(id="", kind="fork", after_step=after_step, again=False, by=by, actor=actor)
@@ -94,12 +97,16 @@ def _may_have_sagas(preview: PreviewTransaction, run: RunState) -> bool:
 def _repeated_sagas(preview: PreviewTransaction, run: RunState, retry: RunState | None) -> RepeatedSagas:
     """Count the sagas that the retry of a run repeats, in the run and recursively in the children that it continues."""
     history, plan = plan_for_retry(run, preview.journal(run.key))
-    undone = outermost_rolled_back(history.saga_blocks())
-    repeated = undone.keys() & plan.forgotten
+    rolled_back = outermost_rolled_back(history.saga_blocks())
+    # Both are positions. The retry executes the forgotten operations again.
+    repeated = rolled_back.keys() & plan.forgotten
     children = [_repeated_sagas(preview, child, retry) for child in _retried_children(preview, history, plan, retry)]
     # The retry keeps work if a step or child run has succeeded outside the sagas that were rolled back.
     keeps_own_work = any(
-        record.is_call and record.completed is not None and record.failure is None and not block_of(position, undone)
+        record.is_call
+        and record.completed is not None
+        and record.failure is None
+        and not block_of(position, rolled_back)
         for position, record in history.recorded.items()
     )
     return RepeatedSagas(
@@ -116,9 +123,9 @@ def _retried_children(
 
     The children inside a rolled-back saga are left out, because they start anew.
     """
-    undone = outermost_rolled_back(history.saga_blocks())
+    rolled_back = outermost_rolled_back(history.saga_blocks())
     for record in rollbacks.children_to_repeat(history, plan):
-        if record.run_id is None or block_of(record.position, undone):
+        if record.run_id is None or block_of(record.position, rolled_back):
             continue
         child = _newest_before(preview, record.run_id, retry)
         if child is not None and child.status in (RunStatus.FAILED, RunStatus.CANCELLED):
@@ -133,6 +140,7 @@ def _newest_before(preview: PreviewTransaction, run_id: str, retry: RunState | N
     newest = preview.find(run_id)
     while newest is not None and newest.successor:
         successor = preview.find(newest.successor)
+        # A run that is not older than `retry` was made by that retry, or later.
         if successor is None or (retry is not None and successor.created_at >= retry.created_at):
             break
         newest = successor
