@@ -3,7 +3,7 @@
 `RequestPage` finds the candidates for a page in one of three ways:
 
 - Open requests usually come from the *inbox index*, which lists them by who may answer; see `inbox_index.py`.
-- Other open requests, the requests of one run, and an unfiltered list need only an ordinary query.
+- Other open requests, and the requests of one run, come from an ordinary query.
 - Any other filter scans the table one *slice* (a range of row keys) at a time, so that no read takes long.
 
 If the filter names a person, each candidate is then checked against the rules on who may answer. In the SQL, ``q`` is

@@ -155,7 +155,7 @@ def _first_skipped_tick(reader: Reader, schedule: Schedule) -> int | None:
         return None
     # Either id may be missing, and either run may have been deleted.
     run = reader.find(schedule.run or "") or reader.find(schedule.skipped_for or "")
-    # No tick before `since` counts for the schedule.
+    # `since` is the instant from which the schedule's interval counts.
     after = schedule.since if run is None else max(schedule.since, run.created_at)
     try:
         # `settled_at` is the instant up to which ticks have been handled, so no skipped tick is later.

@@ -88,7 +88,7 @@ class StoredUpdate(Update):
             return self._cached_snapshot
         if self.is_damaged:
             return damaged_run(self.state)
-        # `error_of` returns the whole error, of which the run's row may have only a part.
+        # `error_of` returns the error with its traceback, which the run's row lacks.
         return read_snapshot(self._reader, self.state.replace(error=self._reader.error_of(self.state)))
 
     def requests(self) -> list[Request]:
@@ -109,7 +109,7 @@ class StoredUpdate(Update):
         )
 
     def events(self) -> list[wire.Event]:
-        # 0 takes the place of the event's id in the database, which is not known here.
+        # 0 fills the event's cursor, which is not known here.
         return [wire_event_or_damage(self.run_id, 0, event) for event in self.records]
 
 
@@ -143,8 +143,8 @@ def read_snapshot(reader: Reader, state: RunState) -> RunSnapshot:
     For a damaged run, return a snapshot of what is readable.
     """
     if admission.is_queued(state):
-        # Fetch in one round trip what the calls below read for a queued run. The arguments must equal those of the
-        # later queries, in `waiting_for_slot` and `holds.py`. A mismatch only costs a round trip.
+        # Fetch in one round trip what `waiting_for_slot` and `_why_stuck` read for a queued run. A query that is
+        # missing here, or has other arguments, only costs a round trip.
         holder_queries = ("places", (state.line, 1)), ("holder_without_children", (state.line,))
         reader.fetch([*holder_queries, ("count_before", _count_before_arguments(state)), ("pauses", ())])
     try:
@@ -230,13 +230,13 @@ def _why_unclaimed(reader: Reader, state: RunState) -> str | None:
             f"the running workers of workflow {state.workflow!r} are too old for this run, which has records of a "
             f"newer osprotocol; upgrade one of them"
         )
-    workflow = state.workflow
+    name = state.workflow
     queue = unserved_queue(reader, state)
     if queue is not None:
-        return describe_unserved(queue, workflow)
+        return describe_unserved(queue, name)
     return (
-        f"no running worker has workflow {workflow!r}; start one with 'osp worker TARGET'. If you renamed the function, "
-        f"write @workflow(name={workflow!r}) or @task(name={workflow!r})"
+        f"no running worker has workflow {name!r}; start one with 'osp worker TARGET'. If you renamed the function, "
+        f"write @workflow(name={name!r}) or @task(name={name!r})"
     )
 
 

@@ -166,7 +166,7 @@ class StepRecords:
         return True
 
     def add_running(self, facts: dict[str, Any]) -> None:
-        """Record that a step is executing. `facts` is its `RunningStep.facts`, from memory or from an event."""
+        """Mark a step as executing. `facts` is its `RunningStep.facts`, from memory or from an event."""
         position, progress = facts["key"], facts.get("progress")
         previous = self.records.get(position)
         self.records[position] = StepRecord(

@@ -215,7 +215,7 @@ class StreamReader(RunFollower[StreamItem | Event]):
         self._event_number = event.number
         rows.popleft()
         if event.type in _KIND_BY_TYPE:
-            # 0 takes the place of the event's id in the database, which the stream does not need.
+            # 0 fills the event's own cursor, which is for lists of events. The stream has other cursors.
             wire_event = wire_event_or_damage(self.run_id, 0, event)
             is_about_request = event.type.startswith("request.")
             # The name of such an event is the kind of its request.

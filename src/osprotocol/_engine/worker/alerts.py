@@ -1,11 +1,13 @@
 """Finds the situations that operators should hear about, and reports them to `Alerts`, which logs them.
 
-There are two sources. Each commit of this process is inspected for failures, retries, long journals, attention
-requests, and requests whose rules on who may answer are ineffective or cannot be met. And a periodic check finds ready
-runs that no live worker can execute, which no commit would reveal.
+`AlertReporter` has two independent entry points:
 
-That check goes through the *lanes* of ready runs. A run's lane is its workflow, together with the queue if its start
-chose one.
+- The engine calls `on_changes` after each commit of this process. It reports failures, retries, long journals,
+  attention requests, and requests whose rules on who may answer are ineffective or cannot be met.
+- `check` is called periodically. It finds ready runs that no live worker can execute, which no commit would reveal.
+
+The check goes through the *lanes* of ready runs. A run's lane is the name of its workflow, together with the queue if
+its start chose one. A *queue* here is a queue of workers, and a worker *serves* the queues whose runs it executes.
 """
 
 from __future__ import annotations
@@ -42,8 +44,7 @@ _OPENING_EVENTS = ("request.opened", "run.joined")
 
 
 class _UnservedLane(NamedTuple):
-    """The ready runs of a lane that no live worker executes.
-
+    """The ready runs of a lane that no live worker executes. The fields are the arguments of `Alerts.unknown_workflow`.
     Attributes:
         runs: how many runs are ready.
         oldest_run_id: the id of the first of these runs.
@@ -84,10 +85,15 @@ class AlertReporter:
         """The result of the last check, by lane. A lane is reported only when it first appears."""
 
     def on_changes(self, changes: dict[int, Change], errors_by_run: Mapping[int, BaseException]) -> None:
-        """Report the changes that this process committed. Other processes report their own."""
+        """Report the changes that this process committed. Other processes report their own.
+
+        Both arguments are by run key. `errors_by_run` has the exceptions with which attempts in this process have
+        failed.
+        """
         requests: list[_RestrictedRequest] = []
         for state, events in changes.values():
             try:
+                # Each condition below is a cheap test that spares most runs the closer look.
                 if state.ready_at is not None and not self.watches_queues:
                     self.watches_queues = self._is_in_other_queue(state)
                 if state.open_requests:
@@ -119,10 +125,12 @@ class AlertReporter:
         """Report a run with an error if these events ended it. `exception` is None if no attempt here raised it."""
         if not any(event.type in ("run.failed", "run.cancelled") for event in events):
             return
+        # A cancelled run has an error only if its cleanup did not finish.
         if (problem := cleanup_problem(state)) is not None:
             self._alerts.unfinished_cleanup(state.id, state.workflow, problem)
             return
         error = decode(state.error)
+        # Without the exception, only the name of its type is known.
         cause = Cause(None, error["type"]) if exception is None else cause_of(exception)
         self._alerts.failed(state.id, state.workflow, error["type"], error["message"], cause)
 
@@ -131,6 +139,8 @@ class AlertReporter:
         for event in events:
             if event.type in ("step.retrying", "run.retrying"):
                 data = decode(event.value)
+                # ``run.retrying`` has the next time as text in ``retryAt``, and ``step.retrying`` as an instant in
+                # ``until``.
                 next_at = data.get("retryAt") or to_iso(data["until"])
                 self._alerts.failed_try(state.id, state.workflow, event.name, data["attempt"], data["error"], next_at)
 
@@ -142,6 +152,7 @@ class AlertReporter:
                 self._alerts.near_limit(state.id, state.workflow, detail["events"], detail["limit"])
 
     def _report_attention(self, state: RunState) -> None:
+        """Report each open attention request of a run."""
         for request in state.requests:
             if request.kind == "attention" and request.is_open:
                 self._alerts.needs_attention(state.id, request.id, request.prompt, state.workflow)
@@ -151,6 +162,7 @@ class AlertReporter:
         now = self._worker.clock.now()
 
         def check(reader: Reader) -> list[list[ApproverProblem]]:
+            # A `Roster` (`_store/quorum.py`) compares the rules of a request with the stored users.
             roster = Roster(reader.query, now)
             problems_per_request = []
             for state, request in requests:
@@ -206,6 +218,7 @@ def _has_rules(request: RequestState) -> bool:
         return False
     rules = parse_rules(request.rules)
     has_approvers = request.approvers != "[]"  # The column is JSON.
+    # `four_eyes` excludes the people who started the run, and `not_by` the people that it names.
     return has_approvers or request.required > 1 or rules.four_eyes or bool(rules.not_by)
 
 
@@ -219,7 +232,8 @@ def _is_affected(request: RequestState, events: list[Event]) -> bool:
 def _find_unserved_lanes(reader: Reader, worker_key: int | None, now: int) -> dict[str, _UnservedLane]:
     """Return the lanes that have ready runs but no live worker.
 
-    If `worker_key` is not the oldest worker, the result has only the lanes whose queue no worker serves.
+    A lane whose queue no worker serves is returned at once. A lane whose workflow no worker has is returned only after
+    `_UNCLAIMED_GRACE_US`, and only if `worker_key` is the oldest live worker.
     """
     live_peers = list(map(Peer._make, reader.rows_for_display("living_workers")))
     is_oldest = bool(live_peers) and live_peers[0].key == worker_key
@@ -229,6 +243,7 @@ def _find_unserved_lanes(reader: Reader, worker_key: int | None, now: int) -> di
     # Each query skips to the first run of the next lane, so the cost does not grow with the backlog.
     while rows := reader.rows("next_ready_lane", (lane,)):
         lane, run_id, ready_at = rows[0]
+        # This shortcut matches only a lane without a chosen queue. `has_worker` makes the full test.
         if lane in served_workflows:
             continue
         run = reader.find(run_id)

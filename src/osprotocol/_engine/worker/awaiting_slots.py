@@ -3,7 +3,12 @@
 Suppose that a step with a limit of one starts a run and waits for its result, and that run needs a step under the same
 limit. Neither can ever continue. The first wait exists only in this process's memory, so it is written to the column
 ``awaited_run`` of the step's slot. Any process can then follow the cycle with `_engine/runs/deadlocks.py`.
-`StarvationDetector` calls this module periodically.
+
+A *slot* here is always one of a step's ``limit=``. `StepSlot` is a slot in memory, and `SlotKey` identifies its row.
+`RunningStep.awaited` has the ids of the runs whose results a step is waiting for.
+
+`StarvationDetector` (`starvation.py`) periodically calls `AwaitingSlots.check`, which collects the waits in memory,
+stores those that have lasted, and looks for a cycle through each.
 """
 
 from __future__ import annotations
@@ -47,6 +52,7 @@ class AwaitingSlots:
         """
         worker, now_s = self._worker, loop_s(self._worker.loop)
         waits = self._awaited_runs_by_slot()
+        # A wait that goes on keeps its time, and one that has ended is forgotten.
         self._since_s_by_slot = {slot: self._since_s_by_slot.get(slot, now_s) for slot in waits}
         long_waits = {
             slot: waits[slot] for slot, since_s in self._since_s_by_slot.items() if now_s - since_s >= min_wait_s
@@ -68,8 +74,8 @@ class AwaitingSlots:
         held_slots = [slot for slot, is_held in self._worker.step_limits.is_held_by_slot.items() if is_held]
         if not held_slots:
             return {}
-        # Two tries of a step have the same key if the thread of the first is still running. The later try comes last,
-        # so its slot wins.
+        # Two tries of a step have the same run, epoch and position if the thread of the first is still running. The
+        # later try comes last, so its slot wins.
         slot_by_step = {(slot.run, slot.epoch, slot.call.position): slot for slot in held_slots}
         steps_by_run = defaultdict[str, list[RunningStep]](list)
         for step in self._worker.running.steps:
@@ -79,6 +85,7 @@ class AwaitingSlots:
         for run_id, steps in steps_by_run.items():
             if not all(map(_waits_indefinitely, steps)):
                 continue
+            # `step.run` is the `Claim` of the step's run.
             slots = [slot_by_step.get((step.run.key, step.run.epoch, step.position)) for step in steps]
             if all(slots):  # A step without a slot has no row for its wait, so then none of the run's is stored.
                 waits |= {slot: list(step.awaited) for slot, step in zip(slots, steps, strict=True) if slot}
@@ -118,7 +125,11 @@ def _changed_waits(
     rows = reader.rows("awaiting_slots_of_worker", (worker_key,))
     stored = {SlotKey(run, epoch, number): awaited for run, epoch, number, awaited in rows}
     wanted = {slot.key: _choose_awaited_run(reader, awaited) for slot, awaited in waits.items()}
-    return {key: wanted.get(key) for key in sorted(stored | wanted) if stored.get(key) != wanted.get(key)}
+    return {
+        slot_key: wanted.get(slot_key)
+        for slot_key in sorted(stored | wanted)
+        if stored.get(slot_key) != wanted.get(slot_key)
+    }
 
 
 def _choose_awaited_run(reader: Reader, awaited: Sequence[str]) -> str | None:
@@ -134,8 +145,8 @@ def _choose_awaited_run(reader: Reader, awaited: Sequence[str]) -> str | None:
 
 
 def _store_waits(transaction: Transaction, changes: dict[SlotKey, str | None]) -> None:
-    for key, awaited in changes.items():
-        transaction.execute("set_awaited_run", *key, awaited)
+    for slot_key, awaited in changes.items():
+        transaction.execute("set_awaited_run", *slot_key, awaited)
 
 
 def _describe_deadlocked(reader: Reader, slots: Sequence[StepSlot]) -> dict[str, str]:
@@ -150,6 +161,7 @@ def _describe_deadlocked(reader: Reader, slots: Sequence[StepSlot]) -> dict[str,
             continue
         holder = deadlocks.SlotHolder(run.id, run.workflow, slot.call.limit, slot.call.step)
         if holder not in deadlocked_holders:
+            # The result has all holders in the deadlock, so those need no search of their own. It is empty without one.
             deadlocked_holders.update(deadlocks.blocking_cycle(reader, run, holds_step_slot=True))
         if holder in deadlocked_holders:
             text_by_run[run.id] = deadlocks.describe_step_holder(holder)

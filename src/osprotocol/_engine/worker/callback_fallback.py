@@ -2,9 +2,15 @@
 
 The callbacks that a workflow declares, such as ``on_complete``, belong on its workers. But a client that executes no
 runs can also cause an event, for example by cancelling a run, and a worker that joins later never learns of that event.
-So the client polls until a worker has *claimed* the event in the table ``hooks``, and calls the callbacks itself if no
-worker is left that could. `Callbacks` claims the event before any call, so a wrong guess about a worker never causes a
-second call.
+So `Callbacks` (`callbacks.py`) passes such an event to `CallbackFallback.add`, which polls until the event is settled.
+
+A process *claims* an event in the table ``hooks`` before it calls the callbacks; that is unrelated to the claim of a
+run. This client has to claim too, so a wrong guess about a worker never causes a second call. Each poll decides:
+
+- The event was claimed: forget it.
+- A worker that could claim it is surely alive: wait, and at `_MAX_WATCH_S` forget the event.
+- Such a worker may be alive: wait for at most `_MAX_SILENCE_S`.
+- Otherwise: *take* the event, and call the callbacks here.
 
 The store's `Liveness` has two answers about a worker: `is_alive` means that it is not known to be dead, and
 `is_surely_alive` that there is recent proof of life.
@@ -76,6 +82,7 @@ class CallbackFallback:
         self._events_by_run.setdefault(state.key, []).append(_WatchedEvent(state, event, call_locally, now_s, now_s))
         await self._check([state.key])
         if self._events_by_run and (self._watcher is None or self._watcher.done()):
+            # An empty context keeps the task from inheriting the context variables of the caller.
             self._watcher = start_task(self._watch(), context=Context())
 
     async def close(self) -> None:
@@ -98,39 +105,45 @@ class CallbackFallback:
             await asyncio.sleep(_POLL_S)
             await self._check(list(self._events_by_run))
 
-    async def _check(self, keys: list[int]) -> bool:
-        """Read the workers and the claimed events of some runs, and act on them. Return False if the read failed."""
+    async def _check(self, run_keys: list[int]) -> bool:
+        """Read the workers and the claimed events of some runs, and handle, drop or keep each watched event.
+
+        Returns:
+            False if the read failed. The error is logged, and the events stay watched.
+        """
 
         def read(reader: Reader) -> tuple[list[Peer], list[int | None]]:
             peers = list(map(Peer._make, reader.rows("living_workers", ())))
-            return peers, [scalar(reader.rows("claimed_hook", (key,))) for key in keys]
+            return peers, [scalar(reader.rows("claimed_hook", (run_key,))) for run_key in run_keys]
 
         is_checked = False
         with self._host.writer.errors.guard("cannot see whether a worker calls a callback"):
             self._host.store.follow()  # The store sees heartbeats only while it follows other processes.
             # The queries of `read`, listed so that they can share one round trip.
-            needs = [("living_workers", ()), *(("claimed_hook", (key,)) for key in keys)]
+            needs = [("living_workers", ()), *(("claimed_hook", (run_key,)) for run_key in run_keys)]
             peers, claimed_numbers = await self._host.readers.read_small(read, needs)
-            for key, claimed_number in zip(keys, claimed_numbers, strict=True):
-                self._resolve_run(key, claimed_number, peers)
+            for run_key, claimed_number in zip(run_keys, claimed_numbers, strict=True):
+                self._resolve_run(run_key, claimed_number, peers)
             is_checked = True
         return is_checked
 
-    def _resolve_run(self, key: int, claimed_number: int | None, peers: list[Peer]) -> None:
+    def _resolve_run(self, run_key: int, claimed_number: int | None, peers: list[Peer]) -> None:
         """Handle, drop or keep watching each event of one run.
 
         `claimed_number` is the number of the run's last claimed event: 0 if none was claimed, and None if the run no
         longer exists.
         """
-        watched_events = self._events_by_run.pop(key, [])
+        # All events are taken out, and the loop puts back those that must still wait.
+        watched_events = self._events_by_run.pop(run_key, [])
         if claimed_number is None:
             return  # The run was deleted, together with the record of which events were claimed.
         for watched in watched_events:
+            # Events are claimed in order, so an event up to that number is claimed, or can no longer be.
             action = "forget" if watched.event.number <= claimed_number else self._choose_action(watched, peers)
             # An event must not overtake an earlier event of its run that this loop has put back.
-            is_behind_another = key in self._events_by_run
+            is_behind_another = run_key in self._events_by_run
             if action == "wait" or is_behind_another:
-                self._events_by_run.setdefault(key, []).append(watched)
+                self._events_by_run.setdefault(run_key, []).append(watched)
             elif action == "take":
                 watched.call_locally()
 
@@ -140,10 +153,12 @@ class CallbackFallback:
         The result is to ``take`` the event here, to ``wait``, or to ``forget`` it and rely on a worker.
         """
         liveness, now_s = self._host.store.liveness, loop_s(self._host.loop)
-        live_keys = {
+        live_worker_keys = {
             peer.key for peer in peers if peer.handles_callbacks_of(watched.state) and liveness.is_alive(peer.key)
         }
-        watched.worker_keys = live_keys if watched.worker_keys is None else watched.worker_keys & live_keys
+        watched.worker_keys = (
+            live_worker_keys if watched.worker_keys is None else watched.worker_keys & live_worker_keys
+        )
         is_last_check = now_s - watched.added_s >= self._max_watch_s
         if any(map(liveness.is_surely_alive, watched.worker_keys)):
             watched.worker_seen_s = now_s

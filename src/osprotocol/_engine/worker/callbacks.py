@@ -1,12 +1,18 @@
 """Calls the user's callbacks on a run's lifecycle, such as ``on_complete`` and ``on_status_change``.
 
-Functions cannot be stored, so where a callback is called depends on where it was given. A *start's* callbacks were
-passed in the options of one run, and are called in the process that started the run. *Declared* callbacks are in the
-workflow's decorator, and are called on its workers. Several processes may see the same event, so each first claims the
-event in the table ``hooks``, and only the winner calls.
+Functions cannot be stored, so where a callback is called depends on where it was given:
 
-These callbacks are called after the commit, at most once, and one at a time for each run. The functions that decide
-something, such as ``should_retry``, are called directly by `Completer`, through `function_of` and `call_back`.
+- A *start's* callbacks were passed in the options of one run. They are called in the process that started the run.
+- *Declared* callbacks are in the workflow's decorator, and are called on its workers. Several processes may see the
+  same event, so each first *claims the event* in the table ``hooks``, and only the winner calls. That is unrelated to
+  the claim of a run.
+
+`ChangeRouter` passes each commit to `on_changes`, which queues a call for each event that changes a run's status. One
+asyncio task per run, its *runner*, works through that queue: `_call_for_event` chooses the functions, and `call_back`
+calls each. So callbacks are called after the commit, at most once, and one at a time for each run.
+
+The functions that decide something, such as ``should_retry``, bypass the queue. `Completer` (`completer.py`) finds them
+with `function_of`, and awaits `call_back` itself.
 """
 
 from __future__ import annotations
@@ -56,7 +62,7 @@ _MAX_MESSAGE_CHARACTERS = 1_000
 
 
 class Callbacks:
-    """Queues and calls the functions in `RunOptions` for one engine.
+    """Queues and calls the functions in `RunOptions` for one engine. A `key` is always that of a run.
 
     Args:
         serves: returns whether this process serves a workflow's queue, or the queue that a start chose.
@@ -70,8 +76,8 @@ class Callbacks:
         self.options_by_run: dict[str, RunOptions] = {}
         """The options that contain functions, for each unfinished run that this process started, by run id."""
         self.find_options: Callable[[str], RunOptions | None] = self.options_by_run.get
-        """Returns such options for a run id. The testing tools replace it, so that the clients of one test find each
-        other's."""
+        """Returns the entry of `options_by_run` for a run id. The testing tools replace it, so that the clients of one
+        test find each other's options."""
         self._serves = serves
         self.fallback = CallbackFallback(host)
         """Calls declared callbacks in a process that is no worker, if no worker is alive to call them."""
@@ -95,6 +101,7 @@ class Callbacks:
             if start_options is None and declared_options is None:
                 continue
             for event in change.events:
+                # Only an event that changes the run's status has one.
                 if event.status is None:
                     continue
                 if start_options is not None:
@@ -107,7 +114,11 @@ class Callbacks:
                 self.options_by_run.pop(change.state.id, None)
 
     def _put_declared(self, options: RunOptions, state: RunState, event: Event) -> None:
-        """Queue a workflow's declared callbacks for an event, or, in a mere client, leave them to the workers first."""
+        """Queue a workflow's declared callbacks for an event.
+
+        A process that is no worker queues a watch instead: `CallbackFallback` (`callback_fallback.py`) queues the real
+        call later, and only if no worker is left to make it.
+        """
         call = partial(self._call_for_event, options, state, event, is_declared=True)
         is_worker = self._host.key is not None
         if is_worker:
@@ -151,8 +162,10 @@ class Callbacks:
             name: the field of that option, such as ``should_retry``.
         """
         start_options, declared_options = self.find_options(attempt.claim.id), attempt.claim.workflow.options
+        # For example `start_options.retry.should_retry`, where the options or `retry` may be None.
         start_function = getattr(getattr(start_options, option, None), name, None)
         declared_function = getattr(getattr(declared_options, option), name, None)
+        # `start_functions` lists the names of the functions that the start passed, in whichever process that was.
         if start_function is None and name in decode(attempt.claim.state.start_functions or "[]"):
             instead = "continues without it" if declared_function is None else "calls that of the workflow instead"
             attempt.claim.warn_once(
@@ -176,6 +189,7 @@ class Callbacks:
             *args: its arguments.
             run: the state of the run, which is used if the run has no attempt in this worker.
         """
+        # This is a `contextvars.Context` of its own, in which the function is called.
         variables = self._tasks.detached_variables()
         state = self._host.attempts[key].claim.state if key in self._host.attempts else run
         if state is not None:
@@ -187,6 +201,7 @@ class Callbacks:
             variables.run(run_of_callback.set, state)
             if state.trace_context is not None:
                 variables.run(enter_run, state)
+        # A sync function is called on the event loop, unless the blocking client or Django needs it on a thread.
         if self.run_in_thread is not None and not inspect.iscoroutinefunction(function):
             function = partial(self.run_in_thread, function)
         elif django_connections.runs_callbacks_in_thread and not inspect.iscoroutinefunction(function):
@@ -217,6 +232,8 @@ class Callbacks:
         self._host.writer.execute_nowait(lambda transaction: transaction.apply(key, c.Note("callback.error", detail)))
         if state is not None:
             now = self._host.clock.now()
+            # A tally counts failures for the server's incidents. This one has a single failure, so it begins and ends
+            # now.
             tally = Tally("callback", state.workflow, now, now, reason=f"{name} raised {info['type']}")
             self._host.writer.execute_nowait(lambda _: Grouped(add_tallies, tally))
 
@@ -274,11 +291,13 @@ class Callbacks:
         If the options are declared by the workflow, nothing is called unless this process is the first to claim the
         event.
         """
+        # The writer calls `_claim_events` once for all events of a commit, and returns the result for this one.
         if is_declared and not await self._host.writer.execute_grouped(_claim_events, (state.key, event.number)):
             return
         text = event.value or ""
         if options.on_complete is not None and needs_loading(text) and (large_value := large_value_in(text)):
             # The run ended in another process, so the event holds only a placeholder for its large result.
+            # The empty tuple lets the read share a snapshot with others.
             data = await self._host.readers.read(lambda reader: reader.large_value(large_value.digest), ())
             event = event._replace(value=with_loaded_value(text, data))
         for name, function, args in _callbacks_for_event(options, state, event):
@@ -320,6 +339,7 @@ def _callbacks_for_event(
     if event.status is RunStatus.COMPLETED and options.on_complete is not None:
         workflow = known_workflows().get(state.workflow)
         data = expand_placeholder(event.value or "null")
+        # Without the workflow's code, the result's type is unknown, and it is loaded as `Any`.
         value = (Codec(Any, "result") if workflow is None else workflow.output).load(data)
         yield "on_complete", options.on_complete, (value,)
     if event.status is RunStatus.FAILED and options.on_failed is not None:

@@ -1,11 +1,13 @@
 """`Capacity`, which keeps a worker from holding runs for which it has no thread or process.
 
-Sync steps execute in the *pool* of threads or of processes, and a pool may have fewer *slots* than the worker has runs.
-A run that queues for a slot here could have executed on another worker. So `Claimer` asks `fits` before each claim, and
-a periodic check releases runs that have waited too long.
+Sync steps execute in the *pool* of threads or of processes. A *slot* here is one thread or process of a pool, and a
+pool is *scarce* if it may have fewer slots than the worker has runs. A run that queues for a slot here could have
+executed on another worker. So `Claimer` (`claimer.py`) asks `fits` before each claim, and a periodic check
+(`_release_waiting_runs`) releases runs that have waited too long.
 
-A task has a single step, so its pool is known in advance (`Workflow._pool`). The pool of any other workflow shows only
-when its runs have to wait; the workflow is then called *crowded*.
+A *task* (``@task``) is a workflow with a single step, so its pool is known in advance: `Workflow._pool` is ``threads``
+or ``processes``. For any other workflow it is None, and the pool shows only when its runs have to wait; the workflow is
+then called *crowded*. Comments below say "workflow" for these, as opposed to tasks.
 
 *Room* is measured in time: each slot can be booked with `_WORK_PER_SLOT_US` of expected work. A slow or unknown task
 books a whole slot, and 25 tasks of 10 ms share one. If that guess is too low, runs wait here until the check releases
@@ -31,7 +33,10 @@ from osprotocol.workflow import Workflow, known_workflows
 _WORK_PER_SLOT_US = 250_000
 """The expected work that fills one slot. Quick tasks share a slot, so that many are claimed in one commit."""
 _FEW_SLOTS = 2
-"""In a pool up to this size, commits on the event loop would cost each task a disk sync of its own."""
+"""The size up to which a full pool makes the ends of its tasks commit on the writer's thread.
+
+On the event loop, those commits would cost each task a disk sync of its own. This affects only speed.
+"""
 _CHECK_INTERVAL_S = 0.5
 """The interval of the check. A run may be released once it has waited for a slot during a whole interval."""
 
@@ -63,7 +68,8 @@ class Capacity:
 
     Args:
         on_room: called when more runs may fit.
-        is_in_the_way: returns whether a run that waits here could execute on another worker, or keeps other runs out.
+        is_in_the_way: returns whether releasing a waiting run would help: the worker is full, the run has taken another
+            queue's turn, or other workers share its workflow. It is `Claimer._should_make_way`.
 
     Attributes:
         scarce_pools: the pools that have fewer slots than the worker's concurrency, or for which a step has had to
@@ -89,11 +95,12 @@ class Capacity:
 
     def watch(self, concurrency: int) -> None:
         """Subscribe to the worker's pools, and mark those with fewer slots than `concurrency` as scarce."""
-        for name, slots in (("threads", self._host.threads.slots), ("processes", self._host.processes.slots)):
+        for pool, slots in (("threads", self._host.threads.slots), ("processes", self._host.processes.slots)):
             is_scarce = slots.size < concurrency
-            slots.watch(partial(self._on_wait, name, slots), self._on_step_end if is_scarce else None)
+            # The pool calls the first function when a step has to wait, and the second when a step ends.
+            slots.watch(partial(self._on_wait, pool, slots), self._on_step_end if is_scarce else None)
             if is_scarce:
-                self.scarce_pools[name] = slots
+                self.scarce_pools[pool] = slots
 
     def may_lack_room(self, workflow: Workflow[..., Any]) -> bool:
         """Return False if a run of the workflow surely fits. This is quicker than `fits`, and safe from any thread."""
@@ -115,11 +122,13 @@ class Capacity:
         workflows = known_workflows()
         pool = workflows[name]._pool if name in workflows else None
         slots = self.pool_by_crowded_workflow.get(name) or self.scarce_pools.get(pool)
+        # Neither is the workflow crowded, nor is it a task of a scarce pool.
         if slots is None:
             return True
         room_key = slots if pool else name  # All tasks of a pool share its room. A crowded workflow has its own.
         if room_key not in room:
             room[room_key] = self._room_for_tasks(pool, slots) if pool else _room_for_crowded_workflow(name, slots)
+        # Any room at all is enough, so the last run may overbook it.
         if room[room_key] <= 0:
             return False
         if books:
@@ -139,7 +148,10 @@ class Capacity:
         return (slots.size - workflow_slots) * _WORK_PER_SLOT_US - booked_us
 
     def expect_slow_tasks(self) -> bool:
-        """Forget the expected durations, so that each task books a whole slot. Return whether there were any."""
+        """Forget the expected durations, so that each task books a whole slot. Return whether there were any.
+
+        `Claimer` calls this for a run with an expiry, which must not queue behind other tasks.
+        """
         expected, self._expected_us_by_task = self._expected_us_by_task, {}
         return bool(expected)
 
@@ -159,14 +171,15 @@ class Capacity:
             self._expected_us_by_task[name] = min(_WORK_PER_SLOT_US, max(took_us, decayed_us, 1))
             slots = self.scarce_pools.get(claim.workflow._pool)
             if slots is not None and slots.size <= _FEW_SLOTS and not slots.free:
-                # Commit on a thread, because the next task is about to begin on the event loop.
+                # Despite its name, this only moves the commit to the writer's thread. The event loop is then free to
+                # begin the next task.
                 self._host.writer.expect_large()
         else:
             self._on_room()
 
-    def _on_wait(self, name: str, slots: Slots) -> None:
-        """Mark a pool as scarce, because a step has begun to wait for it."""
-        self.scarce_pools[name] = slots
+    def _on_wait(self, pool: str, slots: Slots) -> None:
+        """Mark a pool as scarce and schedule the check, because a step has begun to wait for the pool."""
+        self.scarce_pools[pool] = slots
         slots.watch(slots.on_wait, self._on_step_end)  # This keeps the first callback, and adds the second.
         self._check_later()
 
@@ -191,10 +204,15 @@ class Capacity:
         self._on_room()
 
     def _release_from_pool(self, slots: Slots, earlier_waits: set[Wait]) -> None:
-        """Release the runs that have waited for a pool since the last check, which saw `earlier_waits`.
+        """Release the runs that have waited for a pool since the last check, and mark their workflows as crowded.
 
-        The first such run of each workflow stays, so that the workflow gets its turn in the pool. A task needs no turn
-        if only tasks use its pool.
+        This also remembers the present waits for the next check, and forgets the expected durations if a task has
+        waited. A run is released only if all of these hold:
+
+        - Its first wait is among `earlier_waits`, which the last check saw.
+        - All its busy branches wait for this pool, it is in the way, and `_can_move` allows it.
+        - It need not keep a turn in the pool. The first such run of each workflow stays, so that the workflow gets its
+          turn. A task needs no turn if only tasks use its pool.
         """
         workflows_with_waiter = set[str]()
         has_only_tasks = not self._slots_held_by_workflows(slots)
@@ -207,6 +225,7 @@ class Capacity:
             if is_task:
                 # A task has had to wait, so the estimates were too low.
                 self._expected_us_by_task.clear()
+            # A branch that waits for a slot counts as busy, so any further busy branch is doing something else.
             are_all_branches_waiting = attempt.scheduler.busy == len(waits)
             if not (are_all_branches_waiting and self._is_in_the_way(attempt)):
                 continue
@@ -214,6 +233,7 @@ class Capacity:
                 self.pool_by_crowded_workflow[name] = slots
             needs_no_turn = name in workflows_with_waiter or (is_task and has_only_tasks)
             if needs_no_turn and _can_move(attempt):
+                # `keeps_place` makes workers claim the run before newer runs.
                 attempt.eviction.park_now(keeps_place=True)
             workflows_with_waiter.add(name)
 
@@ -229,9 +249,9 @@ def _room_for_crowded_workflow(name: str, slots: Slots) -> int:
 
 
 def _can_move(attempt: Attempt) -> bool:
-    """Return whether a run that waits for a slot can go to another worker: it does nothing else and replays quickly."""
+    """Return whether releasing a run that waits for a slot is cheap: it does nothing else, and replays quickly."""
     if attempt.eviction.is_ending or attempt.pending_work.has_work_besides_slots:
         return False
     state = attempt.claim.state
-    events_in_chapter = state.event - state.chapter
-    return events_in_chapter < SHORT_JOURNAL_EVENTS
+    events_after_chapter_start = state.event - state.chapter
+    return events_after_chapter_start < SHORT_JOURNAL_EVENTS

@@ -1,23 +1,30 @@
 """`Claimer`, which chooses the ready runs that a worker executes and claims them.
 
-A run is claimed in one of three ways. A run that this process starts can be created with its claim
-(`claim_for_new_run`). A run that a transaction of this process makes ready is claimed in that transaction
-(`claim_newly_ready`). All other runs are found by a *search* of the database (`claim_more`), which covers the worker's
-*lanes*: its workflows, and the queues that starts have chosen.
+A run is claimed in one of three ways:
 
-A claim needs three things:
+1. `claim_for_new_run`: a run that this process starts is created with its claim.
+2. `claim_newly_ready`: a run that a transaction of this process makes ready is claimed in that transaction.
+3. `claim_more`: all other runs are found by a *search* of the database. The writer runs `_claim_ready`, which goes
+   through `_search_and_claim` and `_claim_found`, and `_on_search_done` decides whether to search again. A search
+   covers the worker's *lanes*: its workflows, and the queues that starts have chosen.
+
+The last two end in `claim`. After the commit, `Worker.start_attempts` calls `on_started` for each claimed run, and the
+worker calls `on_stopped` when the run ends or only waits.
+
+A claim needs three things, and no *hold* such as a pause (`_lifecycle/holds.py`):
 
 - A *slot*: one of the worker's `concurrency` places for executing runs.
-- *Room*: a thread or process for the run's steps, if those are scarce. See `Capacity`.
-- *Credit*: the worker's share of the runs that other workers could also execute. See `FairShare`.
+- *Room*: a thread or process for the run's steps, if those are scarce; see `capacity.py`.
+- *Credit*, which limits the worker to its share of the work; see `fair_share.py`. Each run that becomes ready grants
+  one credit, and a claim *costs* as many as there are workers that could make it. `FairShare.costs` has that price by
+  workflow or queue, so it is empty if this worker shares no work.
 
-A *crash suspect* is a run that was executing when a worker died; `CrashSuspects` restarts those gradually. A *hold*
-is a reason not to claim a ready run, such as a pause (`_lifecycle/holds.py`). `FairShare.costs` has the price in credit
-of each workflow or queue that other workers share, so it is empty if this worker shares no work.
+A *crash suspect* is a run that was executing when a worker died (`RunState.deaths`); `crash_recovery.py` restarts those
+gradually. A *queue* is a queue of workers. The queue of a run's ``limit=`` is `RunState.line`, and to *admit* a run is
+to give it a slot there, which makes it ready.
 
 Methods that take a transaction may run on the writer's thread, and may be repeated if the commit is retried. So
-`free_slots` and the credit change only after the commit, in `on_started`, and until then a transaction subtracts its
-own claims.
+`free_slots` and the credit change only after the commit, and until then a transaction subtracts its own claims.
 """
 
 from __future__ import annotations
@@ -96,7 +103,7 @@ class Claimer:
             the worker's queues.
         rotation: lets the worker's queues take turns; None to claim the oldest runs of all queues.
         quarantine: holds the damaged runs, and knows the ones that searches must skip.
-        on_evicted: called on the event loop when a transaction finds that this worker was evicted.
+        on_evicted: called on the event loop when a transaction finds that this worker's row is no longer alive.
         pauses: the paused queues and workflows, whose runs are not claimed.
         on_pauses_changed: called on the event loop when `pauses` was replaced.
         may_have_backlog: whether there may be ready runs that no search has seen.
@@ -112,6 +119,7 @@ class Claimer:
         self.free_slots = concurrency
         # With a database server, a search fills only half of the slots, so that one half executes while the server
         # commits the other.
+        # `ALL_ROWS` means no limit, and a local store is SQLite.
         self._max_batch_size = ALL_ROWS if host.store.is_local else max(concurrency // 2, _MIN_SERVER_BATCH)
         self.selected: frozenset[str] | None = None
         self.rotation: QueueRotation | None = None
@@ -154,6 +162,7 @@ class Claimer:
 
     def on_peers_changed(self, peers: list[Peer]) -> None:
         """Share the work with these other workers from now on. Runs that were left to others can be claimed again."""
+        # This dict has the runs that the worker leaves to others, each until it has a newer event; see `Worker`.
         self._host.skipped_event_by_run.clear()
         peer_versions = {
             (name, definition.source_version)
@@ -181,6 +190,7 @@ class Claimer:
         ready one, the next search claims it without reading it, which saves a round trip. After a wrong guess, the
         store retries the transaction, and the search is made as usual.
         """
+        # This is evaluated before `on_ready`, which queues the search and so changes `_is_drained`.
         is_only_ready_run = self._is_drained and not self._fair_share.is_waiting
         is_likely_ours = is_only_ready_run and not self.is_outpaced
         self._announcements_since_claim += 1
@@ -259,12 +269,14 @@ class Claimer:
 
         `has_slot` is False for a run that was lingering, and so has freed its slot already.
         """
+        # True counts as 1.
         self.free_slots += has_slot
         self._suspects.on_stopped(key)
         if key in self.capacity.workflow_by_run:
             del self.capacity.workflow_by_run[key]
         if self._groups_without_room:
             self._on_room()
+        # With the refunded credit, the worker may claim runs that it had left to others.
         if self._fair_share.costs and self._fair_share.refund(key):
             self.may_have_backlog = True
         if self.may_have_backlog:
@@ -273,6 +285,7 @@ class Claimer:
     def claim_more(self) -> None:
         """Queue a search for ready runs, if there may be some, a slot is free, and no search is under way."""
         host = self._host
+        # None: this is outside a transaction, so there are no uncommitted claims to subtract.
         if self.may_have_backlog and not self._is_searching and host.accepts_runs and self._free_slots_in(None) > 0:
             self._is_searching, self.may_have_backlog = True, False
             self._writer.put(FunctionOperation(self._claim_ready, self._on_search_done))
@@ -287,6 +300,7 @@ class Claimer:
             return
         has_more, has_deferred = operation.result
         if has_deferred:
+            # Give the other workers time to claim their share. After the wait, `FairShare` calls `_search_again`.
             self._fair_share.wait(self._store.lag_s)
         elif not has_more:
             self._fair_share.stop_waiting()
@@ -312,6 +326,7 @@ class Claimer:
         """Return the claim to commit together with a run's start; None if the run cannot begin here at once."""
         host = self._host
         workflow = known_workflows().get(start.workflow)
+        # `host.key` is None until the worker has registered.
         if workflow is None or not host.accepts_runs or host.key is None:
             return None
         if not self._serves(start.workflow, start.queue or workflow.queue):
@@ -322,6 +337,7 @@ class Claimer:
             return None
         if not self._is_registered(transaction):
             return None
+        # `self.pauses` is false if nothing is paused.
         may_be_held = self.pauses or start.expires_at
         # The run does not exist yet, so `decide` computes the state that it would have.
         if may_be_held and self._hold_on(transaction, decide(None, start, transaction.now).state):
@@ -345,6 +361,7 @@ class Claimer:
         nothing but a paused queue or workflow.
         """
         is_paused = self.is_paused(run, transaction.state_if_any)
+        # Passing the time makes it check the run's expiry, which applies only before the run has begun.
         hold = hold_reason_of(run, transaction.now if run.started_at is None else None, is_queue_paused=is_paused)
         needs_worker = hold == "timeout" or run.cancel == "asked"
         if needs_worker:
@@ -362,7 +379,8 @@ class Claimer:
         overflow.admit_queued_runs(transaction)
         if not host.accepts_runs or host.key is None or not self._is_registered(transaction):
             return
-        ready = [altered.state for altered in transaction.dirty_runs if altered.state.ready_at is not None]
+        # The dirty runs are those that this transaction has changed.
+        ready = [dirty_run.state for dirty_run in transaction.dirty_runs if dirty_run.state.ready_at is not None]
         if ready:
             self._prefetch(transaction, ready)
             self._claim_share_of(transaction, ready)
@@ -387,6 +405,7 @@ class Claimer:
             if run.deaths:
                 continue  # Only a search claims crash suspects, a few at a time.
             cost = self._cost_of(run)
+            # Any positive credit is enough, so the last claim may overdraw it.
             is_affordable = credit > 0 or not cost
             if is_affordable and self._book_room(transaction, run, workflow):
                 if transaction.state(run.key).ready_at is not None:  # Claiming another run may have changed this one.
@@ -396,6 +415,7 @@ class Claimer:
     def _may_execute(self, transaction: Transaction, run: RunState, workflow: Workflow[..., Any]) -> bool:
         """Return whether this worker is responsible for a newly ready run, and nothing holds the run."""
         is_left_to_others = self._host.skipped_event_by_run.get(run.key) == run.event
+        # A higher format means that the run has records of a newer release.
         if is_left_to_others or run.format > NEWEST_FORMAT:
             return False
         if self._host.queues is not None and (run.queue or workflow.queue) not in self._host.queues:
@@ -433,9 +453,10 @@ class Claimer:
             self.claim(transaction, key)
 
     def _is_registered(self, transaction: Transaction) -> bool:
-        """Return whether this worker is still registered, and has not been evicted.
+        """Return whether this worker is still registered. This may also refresh `pauses`, and begin an eviction.
 
-        The worker's status is read only if the store says that it may have changed. The same query refreshes `pauses`.
+        The worker's status and the pauses are read only if the store says that they may have changed. If the worker was
+        evicted, it stops accepting runs, and `on_evicted` is called.
         """
         host = self._host
         if self._store.worker_status_check.is_due:
@@ -461,10 +482,11 @@ class Claimer:
     def _fits(
         self, transaction: Transaction, workflow: str, expires_at: int | None = None, *, books: bool = True
     ) -> bool:
-        """Return whether there is a thread or process for a run, after the bookings of this transaction.
+        """Return whether there is a thread or process for a run, and book it unless `books` is False.
 
-        With `books`, a run that fits is booked too.
+        The earlier bookings of the same transaction count as taken.
         """
+        # Each transaction begins with a new calculation of the room, and so does its retry.
         if self._room_booked_in is not transaction:
             self._room = {}
             self._room_booked_in = transaction
@@ -515,9 +537,11 @@ class Claimer:
             return None
         if current_tracer() is not None:
             return None  # The claim would begin the run's trace, which needs the id, and a prediction has none.
+        # The commit verifies the prediction, and the transaction is repeated if it was wrong.
         if not transaction.assume_ready(predicted):
             return None
         if self.rotation is not None:
+            # `end_turn` needs a search to have begun. The empty tuple says that no workflow lacks room.
             self.rotation.begin_search(())
         return SearchResult([predicted.key], has_more=False, has_suspects=False, queues=[queue])
 
@@ -525,6 +549,7 @@ class Claimer:
         """Search the lanes that the credit allows, and claim first the crash suspects and then the other runs."""
         costs = self._fair_share.costs
         served = self._lanes.get(self._host.queues)
+        # Without credit, search only the lanes that no other worker shares.
         lanes = served if credit > 0 else served.only_free(costs)
         has_deferred_lanes = lanes != served
         if not lanes.names:
@@ -535,6 +560,7 @@ class Claimer:
         ]
 
         limit = min(lanes.affordable_runs(slots, credit, costs), self._batch_size)
+        # This search returns no suspects, but says whether there are some. They get their slots before its own runs.
         ready = self._search(transaction, lanes, UNSUSPECTED, limit)
         has_claimed_suspects = ready.has_suspects and self._claim_suspects(transaction, lanes)
         remaining = self._claim_found(transaction, ready, credit, may_lack_room=bool(limited_groups))
@@ -568,11 +594,13 @@ class Claimer:
     def _claim_suspects(self, transaction: Transaction, lanes: Lanes) -> bool:
         """Claim the crash suspects that may begin now, regardless of credit. Return whether any were found."""
         suspect_count = 0
+        # `deaths` is a range of crash counts. Prime suspects were in two or more crashes.
         for deaths, limit in self._suspects.slots_by_deaths().items():
             slots = min(limit, self._free_slots_in(transaction))
             # A prime suspect must not start together with the suspects that were just claimed.
             if slots > 0 and not (deaths is PRIME_SUSPECTS and suspect_count):
                 for key in self._search(transaction, lanes, deaths, slots).keys:
+                    # Infinite credit makes every run affordable.
                     self._claim_if_affordable(transaction, key, inf)
                     suspect_count += 1
         return suspect_count > 0
@@ -624,8 +652,10 @@ class Claimer:
         assert owner is not None
         try:
             run = transaction.state(key)
+            # The second test is for old releases only, whose workers may have failed to hold a run that kills workers.
             if self._set_aside_if_held(transaction, run) or old_workers.hold_overlooked_poison(transaction, run):
                 return
+            # The stages that follow are in `claim_stages.py`. A long journal is read after the commit instead.
             events = short_journal(transaction, run)
             workflow = known_workflows().get(run.workflow)
             if self._is_for_other_code(transaction, run, workflow):
@@ -639,6 +669,7 @@ class Claimer:
         except Exception as error:
             if transaction.fails_whole_batch(error):
                 raise
+            # Any other error counts as damage. Discard what this claim has changed, and keep the other claims.
             transaction.drop_staged()
             self.quarantine.hold(transaction, key, str(error))
             return
@@ -646,7 +677,7 @@ class Claimer:
         transaction.claimed.append((decision.state, [*events, *decision.events]))
 
     def _set_aside_if_held(self, transaction: Transaction, run: RunState) -> bool:
-        """Return whether something holds a ready run. If so, keep the next search from finding the run again."""
+        """Return whether something holds a ready run, and if so, keep the next search from finding the run again."""
         may_be_held = self.pauses or run.expires_at or run.open_requests
         if not may_be_held:
             return False
@@ -656,9 +687,11 @@ class Claimer:
             case "queue":  # An ancestor's queue is paused, which a search cannot see.
                 self._host.skipped_event_by_run[run.key] = run.event
             case "expiry":
+                # This cancels the expired run.
                 transaction.apply(run.key, c.TimerDue())
                 transaction.keep_staged()
             case _:
+                # Old releases only: a run with any other hold is not ready, unless an old worker has written its row.
                 old_workers.correct_readiness(transaction, run)
         return True
 
@@ -666,13 +699,14 @@ class Claimer:
         """Return whether another worker has the run's own version, or the newer code for which the run was woken."""
         if is_other_version(run, workflow) and self._has_matching_worker(transaction, run):
             return True
+        # `run.wake` is the number of the event that woke the run, or 0.
         if not self.other_source_versions or not run.wake:
             return False
         source_version = "" if workflow is None else workflow._source_version
         return new_code.is_woken_for_other_code(transaction, run, source_version)
 
     def _has_matching_worker(self, transaction: Transaction, run: RunState) -> bool:
-        """Return whether another worker has a run's own version, unless that failed to match the journal."""
+        """Return whether another worker has the run's own version, and that version has not yet failed to replay it."""
         if self._worker_rows_read_in is not transaction:
             self._worker_rows = transaction.rows("living_workers")
             self._worker_rows_read_in = transaction

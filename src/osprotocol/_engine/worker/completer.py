@@ -1,15 +1,20 @@
 """`Completer`, which records how an attempt ends: a result, a failure or retry, a new chapter, a timeout or a cancel.
 
-`Worker` calls it when a workflow's function returns or raises, when a run's timeout is due, and when a cancel needs the
-consent of ``before_cancel``. It calls the user's functions that have a say, such as ``should_retry``, and sends the
-lifecycle command. If that commit fails, the run is released, and a later pass reaches the same end again.
+It calls the user's functions that have a say, such as ``should_retry``, and sends the lifecycle command, which
+`_lifecycle/completion.py` decides. If that commit fails, the run is released, and a later pass reaches the same end
+again. `Worker` calls one of these:
+
+- `end_with_result` or `end_with_error`, when the workflow's function has returned or raised.
+- `apply_timeout`, when the run's timeout is due.
+- `consult_before_cancel`, when a cancel needs the consent of ``before_cancel``.
+- `end_cut_off`, when a cancelled run that was *halted* has rolled back. Halted code has run out of time inside a saga:
+  it starts nothing more, and only the saga's undos still execute.
 
 If the code ends while the journal has a call that it has not made again (an *unclaimed* record), the code has changed.
-`Attempt.stop_if_unclaimed` then stops the run and returns True, and no end is recorded. *Halted* code has run out of
-time inside a saga: it starts nothing more, and only the saga's undos still execute.
+`Attempt.stop_if_unclaimed` then stops the run and returns True, and no end is recorded.
 
 The *causes* of an error are the positions of the operations whose failures led to it. An error that the workflow's own
-code raised has none.
+code raised has none. `attempt.eviction.leave(None)` unwinds the code without a command, which then follows from here.
 """
 
 from __future__ import annotations
@@ -89,10 +94,12 @@ class Completer:
             # A task returns the result of its only step, which is serialized already.
             data, step_result = attempt.task_result or (None, None)
             if data is None or step_result is not result:
+                # The callback warns of whatever the stored form of the result loses.
                 data, _ = attempt.claim.workflow.output.dump(result, partial(report_losses, attempt))
         except OSProtocolError as error:
             self._tasks.spawn(self.end_with_error(attempt, error))
             return
+        # Delete the checkpoints of the run's steps. `storable` replaces a large result by a placeholder.
         delete_leftovers(attempt.journal)
         self._finish(attempt, c.Complete(attempt.claim.epoch, attempt.write_buffer.storable(data)))
 
@@ -119,8 +126,10 @@ class Completer:
         if isinstance(error, ChapterEnded):
             self._end_chapter(attempt, error)
             return
+        # A rejected approval that the code does not catch cancels the run, and is no failure.
         if isinstance(error, ApprovalRejectedError):
             reason = error.reason or f"approval {error.outcome}"
+            # None is the actor: nobody has requested this cancel.
             self._finish(attempt, c.EndCancelled(attempt.claim.epoch, reason, None))
             return
         # After a crash, a step may have been cut off. The run may have to stop for that first, because a retry could
@@ -133,10 +142,11 @@ class Completer:
         """Fail an attempt, and let the run retry if its rules allow.
 
         If a retry has only replayed the failure of an earlier attempt, it first gets another pass in which it executes
-        that work itself; see `replayed_failures`.
+        that work itself; see `replayed_failures.py`. That pass does not count as another attempt.
         """
         failure, causes = _as_exception(error), causes_of(error)
         # Without `causes`, the workflow's own code raised the error, and not a step.
+        # `failure` is always an `Exception`, while `error` may be a `SystemExit` or the like.
         if isinstance(error, RetryLater) and error.pause_limit and not causes:
             failure = error = _misplaced_pause_error(attempt, error)
         is_retryable = None  # It stays None unless it is needed here, because asking may call ``should_retry``.
@@ -160,10 +170,12 @@ class Completer:
         claim, committed = attempt.claim, self._host.loop.create_future()
         failed_at = max(record.last.at for record in replayed)
         not_before = failed_at + (_requested_delay_ms(attempt, error) or 0) * US_PER_MS
+        # Readers of the run's stream and log must have all of this pass's output before they see its end.
         self._host.running.parts.store_end_markers()
         self._logs.flush()
         plan = partial(plan_again, claim.key, claim.epoch, causes_of(error), not_before)
         if claim.state.chapter_length > SHORT_JOURNAL_EVENTS:
+            # `plan_again` reads the long journal, so the commit moves to the writer's thread.
             self._host.writer.expect_large()
         attempt.write_buffer.transact(plan, committed.set_result)
         operation: Operation = await asyncio.shield(committed)
@@ -178,9 +190,11 @@ class Completer:
         if attempt.history.has_open_saga and attempt.stop_if_unclaimed("it ended after the cancel"):
             return  # The run must not end while a recorded saga still has undos to execute.
         if isinstance(error, Exception):
+            # This also notes an error of the cleanup for `unfinished_cleanup`, which is read below.
             is_of_cleanup = cancellation.note_error(error)
             subject = "the cleanup after the cancel" if is_of_cleanup else f"attempt {claim.state.attempt}"
             self._log_error(attempt, subject, error)
+        # The cancel was waiting for a `finally` block or the like to finish.
         elif attempt.barrier.is_cancel_held_back:
             claim.log("info", "the code reached its end while the cancel waited for a cleanup, so no handler got it")
         self._finish(attempt, c.EndCancelled(claim.epoch, unfinished=cancellation.unfinished_cleanup))
@@ -200,6 +214,7 @@ class Completer:
 
         If the run's log is over half full, only its newest quarter is kept, so that an endless run can keep logging.
         """
+        # Callers that still wait for the run's answer learn that the chapter has ended.
         end_open_calls(attempt)
         delete_leftovers(attempt.journal)
         should_shorten_log = self._logs.is_half_full(attempt.claim.key)
@@ -209,6 +224,7 @@ class Completer:
             decision = chapters.begin_next(
                 transaction, attempt.claim.key, attempt.claim.epoch, attempt.history.chapter + 1, text, ended.unread
             )
+            # These requests came from the previous chapter, and this one has not asked them again.
             for carried_request in attempt.history.carried:
                 note_unused(transaction, attempt.claim.key, decode(carried_request.last.value)["requestId"])
             if should_shorten_log:
@@ -246,9 +262,11 @@ class Completer:
 
         if self._host.running.parts.ended:
             self._host.running.parts.store_end_markers()
+        # These approvals were rejected, and the code never read that.
         for rejection in attempt.diagnostics.unread_rejections.values():
             attempt.claim.warn_once(rejection.warning)
         self._logs.flush()  # The log goes first, so that a reader who sees the end can read all of it.
+        # A failure and an unfinished cleanup need further work in their transaction. Other ends are only a command.
         if isinstance(command, c.Fail):
             if attempt.claim.state.chapter_length > SHORT_JOURNAL_EVENTS and (command.retry or len(causes) > 1):
                 # `record_failure` will read the long journal, which must not block the event loop.
@@ -263,6 +281,7 @@ class Completer:
         """Write an error to the run's log, even if the log is full. `subject` names what has failed."""
         text = with_items(f"{subject} failed: {summary_of(error)}", failed_items_of(error))
         trace = traceback_of(error, include_recorded=False)
+        # None: the line belongs to no step.
         self._logs.add(attempt.claim, "error", text, None, {"traceback": trace} if trace else {}, always=True)
 
     async def _is_retryable(self, attempt: Attempt, error: Exception) -> bool:
@@ -301,6 +320,7 @@ class Completer:
             )
         after_ms = _requested_delay_ms(attempt, error)
         info = encode(_stored_error_info(error, after_ms))
+        # A random number from 0 to 1. `decide` is pure, and cannot draw it.
         jitter = self._host.ids.fraction()
         command = c.Fail(claim.epoch, info, will_retry, jitter, traceback=traceback_of(error))
         # A delay that the run itself requested replaces the backoff. One that a step or child run requested is only a
@@ -335,12 +355,14 @@ class Completer:
         """
         state = attempt.claim.state
         due_at, now = timeout_at(state), self._host.clock.now()
+        # An overdue attempt has recorded its timeout earlier, and has yet to fail for it.
         is_due = is_overdue(state) or (due_at is not None and due_at <= now)
         if not is_due or attempt.claim.is_over or "timeout" in attempt.eviction.pending_verdicts:
             return
         policy = parse_policy(state.policy)
         if policy.on_timeout == "fail" and _halt_for_rollback(attempt):
             return
+        # Until `on_recorded`, the test above keeps the timeout from being applied twice.
         attempt.eviction.set_verdict_pending("timeout", True)
         callback = self._callbacks.function_of(attempt, "timeout", "on_timeout_callback")
 
@@ -354,12 +376,14 @@ class Completer:
         if policy.on_timeout == "fail":
             await self._fail_for_timeout(attempt, on_recorded)
             return
+        # The remaining policies record the timeout, and then either cancel the run or let it continue.
         attempt.claim.log("warning", f"the run is over its timeout of {policy.timeout_ms} ms")
 
         def record_timeout(transaction: Transaction) -> Any:
             decision = transaction.apply(attempt.claim.key, c.RecordTimeout(attempt.claim.epoch))
             if policy.on_timeout == "cancel":
                 reason = f"timed out after {policy.timeout_ms} ms"
+                # "timeout" is the actor. None leaves it to the run's options whether the cancel is graceful.
                 transaction.apply(attempt.claim.key, c.Cancel("timeout", reason, None))
             return decision
 
@@ -370,6 +394,7 @@ class Completer:
 
         The run may be cancelled or lost during each wait here, and the attempt is then not failed.
         """
+        # Put the running steps in the journal at once, because they are about to be cut off.
         self._host.running.record_now(self._host.running.of_run(attempt.claim.key))
         # A thread cannot be stopped. Under a concurrency limit, the run keeps its slot until its threads have ended.
         if attempt.cancellation.threads and attempt.cancellation.has_concurrency_limit():
@@ -378,6 +403,7 @@ class Completer:
             await attempt.cancellation.wait_for_threads_after_timeout()
             if attempt.claim.state.cancel == "cancelling" or attempt.claim.is_over:
                 return
+        # The process pool knows an attempt by its barrier.
         await self._host.processes.stop_steps_of([attempt.barrier])
         timeout_ms = parse_policy(attempt.claim.state.policy).timeout_ms or 0
         error = RunTimedOutError(attempt.claim.id, timeout_ms, attempt.claim.state.attempt)
@@ -386,6 +412,7 @@ class Completer:
         if is_cleaning_up or attempt.claim.is_over:
             return
         self._logs.flush()
+        # Readers of the stream must drop the output of the steps that are cut off.
         for parts in [step.parts for step in self._host.running.of_run(attempt.claim.key) if step.parts]:
             self._host.running.parts.discard(parts)
         _unwind_and_fail(attempt, command._replace(is_timeout=True), on_recorded)
@@ -398,6 +425,7 @@ def _unwind_and_fail(attempt: Attempt, command: c.Fail, done: Callable[[Operatio
         attempt.eviction.leave(command, done)
         return
     attempt.eviction.leave(None)
+    # A timeout has no causes. `record_failure` plans the retry, which a rolled-back saga needs.
     attempt.write_buffer.transact(partial(record_failure, attempt.claim.key, command, ()), done)
 
 
@@ -426,6 +454,7 @@ def _halt_for_rollback(attempt: Attempt) -> bool:
     if not (attempt.barrier.is_halted or attempt.claim.state.timed_out):
         attempt.write_buffer.send(c.RecordTimeout(attempt.claim.epoch))
     supervisor_of(attempt).halt("timeout")
+    # Let the attempt act on the halt.
     attempt.pump()
     return True
 

@@ -1,12 +1,21 @@
 """`Worker`, which executes the claimed runs of one process and is the `Host` of their attempts.
 
-`Claimer` chooses and claims runs, the worker creates an `Attempt` for each and passes later commits on to it, and
-`Completer` records how the attempt ended. Every embedded engine has a `Worker`, but only one that `Membership` has
-registered claims runs.
+Every embedded engine has a `Worker`, but it claims runs only once `Membership` (`membership.py`) has registered it. A
+run passes through it in this order:
+
+1. `Claimer` (`claimer.py`) claims the run. After the commit, the engine calls `start_attempts`.
+2. `_start_attempt` creates the `Attempt`, and `start_code` calls the workflow's function once the journal is read.
+3. `on_changes` passes each later commit of the run to the attempt.
+4. The attempt calls `attempt_ended`, and `Completer` (`completer.py`) records how the run ends.
 
 An attempt takes one of the worker's `concurrency` *slots* while it executes. An attempt that only waits *lingers*: it
 stays in memory for `linger_s` without a slot, and then parks its run. A *warm* attempt stays in memory even after that;
 `WarmRuns` keeps it, and it is not in `attempts`.
+
+To *unwind* an attempt is to end its code with the exception `Unwind`, which records nothing. `attempt.eviction` does
+that, with `leave`, or with `fence` if the claim is lost. The *eviction of a worker* is unrelated: the worker's
+registration was ended, so it loses all its runs and registers again. A *hold* (`attempt.barrier.hold`) keeps an attempt
+from starting anything new.
 """
 
 from __future__ import annotations
@@ -217,6 +226,7 @@ class Worker:
         attempt = self.warm.take(state, workflow) if state.key in self.warm.copies else None
         # `state.chapter` is the number of the chapter's first event.
         can_start_now = attempt is None and events[0].number == state.chapter
+        # A run has an `origin` if it is a retry or fork of another run.
         if can_start_now and (state.attempt > 1 or state.origin is not None):
             # A retry or fork whose code uses patches must go through `_catch_up`, because `find_earlier_patches` runs
             # while the journal is loading.
@@ -230,10 +240,12 @@ class Worker:
         self._apply_holds(attempt)
         self.attempts[state.key] = attempt
         if not can_start_now:
+            # This keeps the code from advancing until `_catch_up` has read the journal.
             attempt.scheduler.set_loading(True)
             self.tasks.spawn(self._catch_up(attempt, attempt.claim.state))
             return
         self.start_code(attempt)
+        # A cancel is waiting for the verdict of ``before_cancel``.
         if state.cancel == "asked":
             self.judge_cancel(attempt)
         if state.due_at is not None or state.timed_out:
@@ -263,6 +275,7 @@ class Worker:
             self.check_timeout(attempt)
         elif not is_warm:
             # The code never started, so nothing else would end the attempt and free its slot.
+            # This calls `attempt_ended`, with `Unwind` as the error and no result.
             attempt.has_ended(Unwind(), None)
 
     def start_code(self, attempt: Attempt) -> None:
@@ -283,10 +296,13 @@ class Worker:
             return
         if self.attempts.get(attempt.claim.key) is attempt:
             del self.attempts[attempt.claim.key]
+        # Deferred writes are those that had to wait until the replay had caught up.
         if attempt.write_buffer.deferred:
             attempt.write_buffer.write_deferred()  # An attempt that is being unwound records nothing.
         if not attempt.claim.is_over:
+            # The attempt enters its last phase; see `_runtime/core/phases.py`.
             attempt.claim.move("end")
+            # A misuse of the context replaces the code's own error or result.
             error = attempt.diagnostics.final_error(error)
             if error is not None:
                 self.tasks.spawn(self._completer.end_with_error(attempt, error))
@@ -295,7 +311,11 @@ class Worker:
         self._free_slot(attempt.claim)
 
     def end_halted(self, attempt: Attempt) -> None:
-        """End an attempt that was halted because it ran out of time, once the undos of its sagas have run."""
+        """End an attempt that ran out of time inside a saga, once the saga's undos have run.
+
+        Such an attempt was *halted*: its code starts nothing more. The time was that of a cancel's cleanup, or the
+        run's timeout.
+        """
         if attempt.claim.state.cancel == "cancelling":
             self._completer.end_cut_off(attempt)
         else:
@@ -303,6 +323,7 @@ class Worker:
 
     def fail_attempt(self, attempt: Attempt, error: Exception) -> None:
         """Unwind the code of an attempt, and end the attempt with an error."""
+        # None: no command releases the run, because `Completer` sends the one that ends the attempt.
         attempt.eviction.leave(None)
         self.tasks.spawn(self._completer.end_with_error(attempt, error))
 
@@ -341,11 +362,12 @@ class Worker:
         This is also safe for a claim whose commit is in doubt. After a failure of the store, the release is retried for
         as long as the worker accepts runs.
         """
-        claim = claimed.key, claimed.epoch
-        self._releasing.add(claim)
+        key_and_epoch = claimed.key, claimed.epoch
+        # `start_attempts` may remove the entry, which calls off the release.
+        self._releasing.add(key_and_epoch)
 
         def release(transaction: Transaction) -> None:
-            if claim not in self._releasing:
+            if key_and_epoch not in self._releasing:
                 return
             state = transaction.state(claimed.key)
             # A run that was claimed without being read (see `Claimer.on_announced`) has an empty id until the store
@@ -353,6 +375,7 @@ class Worker:
             is_same_run = claimed.id in (state.id, "")
             is_ours = is_same_run and state.owner == self.key and state.epoch == claimed.epoch
             if is_ours and not state.is_final:
+                # Give up the claim and leave the run ready. `is_lost` notes that steps may have been cut off.
                 command = c.Yield(state.epoch, state.event, release=True, runnable=True, is_lost=state.executing)
                 transaction.apply(state.key, command)
 
@@ -360,7 +383,7 @@ class Worker:
             if isinstance(operation.error, StoreError) and self.accepts_runs:
                 self.loop.call_later(_RETRY_S, retry)
             else:
-                self._releasing.discard(claim)
+                self._releasing.discard(key_and_epoch)
 
         def retry() -> None:
             if self.accepts_runs:
@@ -384,13 +407,14 @@ class Worker:
     def start_detached(
         self, transaction: Transaction, workflow: Workflow[..., Any], start: c.Start, starter: RunState
     ) -> tuple[str, bool]:
-        """Start a run without a parent for the code of `starter`. Return the run's id, and whether it is new.
+        """Start a run without a parent, on behalf of the run `starter`. Return the run's id, and whether it is new.
 
         The run inherits the labels of `starter`, and the people who started `starter` count as its starters too.
         """
         starters = (*parse_policy(start.policy).starters, *parse_policy(starter.policy).starters)
         start = with_inherited_labels(start, starter.labels)._replace(policy=with_starters(start.policy, starters))
         state, is_new = accept(transaction, workflow, start._replace(started_in=starter.id), workflow.run_options)
+        # A dry run only collects the transaction's reads, and must change nothing outside of it.
         if is_new and not transaction.is_dry_run:
             self.callbacks.remember_options(state.id, workflow.run_options)
         return state.id, is_new
@@ -415,6 +439,7 @@ class Worker:
 
     def judge_cancel(self, attempt: Attempt) -> None:
         """Call ``before_cancel`` in the background, and record whether it vetoes the cancel."""
+        # This marks the attempt as ending until the verdict is committed.
         attempt.eviction.set_verdict_pending("cancel", True)
         self.tasks.spawn(self._completer.consult_before_cancel(attempt))
 
@@ -434,6 +459,7 @@ class Worker:
         """Apply a run's timeout, unless the run still has time once its time without a worker is discounted."""
         state = attempt.claim.state
         due_at = timeout_at(state)
+        # Only the clock of a run that has waited for children can have counted such time; see `parent_clocks.py`.
         if due_at is not None and may_count_downtime(state):
             is_due = due_at <= self.clock.now() and await self.parent_clocks.confirm_timeout(state.key)
             if not is_due:
@@ -466,10 +492,12 @@ class Worker:
         """Hold the runs of paused queues and workflows, and continue the runs whose pause has ended."""
         for attempt in list(self.attempts.values()):
             was_paused = "queue" in attempt.barrier.holds
+            # `pump` lets the attempt act on the change.
             if self._update_pause_hold(attempt) != was_paused:
                 attempt.pump()
         self.parent_clocks.correct_all()
         self.skipped_event_by_run.clear()
+        # As after a registration, search for all ready runs, since the end of a pause announces none.
         self.claimer.on_joined()
         self.tasks.spawn(self._refill_queues())
 
@@ -484,6 +512,7 @@ class Worker:
         """Hold or release an attempt according to the pauses of queues and workflows. Return whether it is held."""
         with contextlib.suppress(Unwind):  # `Unwind` means that the store has failed, and the claim is lost.
             load = partial(attempt.journal.read, self.store.loop_reader.load)
+            # The second argument sets or releases the hold. `load` reads the run's ancestors, whose pauses count too.
             attempt.barrier.hold("queue", self.claimer.is_paused(attempt.claim.state, load))
         return "queue" in attempt.barrier.holds
 
@@ -501,6 +530,7 @@ class Worker:
     def park_runs(self) -> None:
         """For a shutdown, start no more steps, and park each run as soon as its running steps have ended."""
         self.warm.clear()
+        # Put the running steps in the journal at once, because they may be about to be cut off.
         self.running.record_now(self.running.steps)
         for attempt in list(self.attempts.values()):
             attempt.barrier.hold("shutdown")
