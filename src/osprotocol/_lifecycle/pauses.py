@@ -21,7 +21,7 @@ from osprotocol._lifecycle.transition import Transition
 
 
 def pause(transition: Transition, command: Pause) -> None:
-    """Pause a run and its descendants. An inherited pause leaves an existing pause as it is."""
+    """Pause a run and its descendants. A parent's command leaves an existing pause of the run as it is."""
     state = transition.state
     if command.following:
         if state.is_final or state.cancel == "cancelling":

@@ -67,8 +67,8 @@ def _escalation_problem(config: ApprovalConfig) -> str | None:
 def approval_text(payload: Any, subject: str, role: Role) -> str | None:
     """Return the JSON of an approval's payload, or None without one. File contents travel beside the JSON, not in it.
 
-    `subject` names the value in error messages. `role` is ``editable`` if approvers may change the payload, or
-    ``shown``.
+    `subject` names the value in error messages. `role` is ``editable`` if approvers may change the payload, ``shown``
+    if they may not, and ``edit`` for an approver's changed payload.
     """
     if payload is None:
         return None
@@ -183,7 +183,7 @@ def message_request(
 
 
 def approval_of(request: Request) -> Approval:
-    """Return the result of a closed approval request."""
+    """Return the result of a closed approval request, with the name and reason of the vote that decided it."""
     expired = request.status == "expired"
     deciding_vote = request.responses[-1] if request.responses and not expired else None
     approved = request.status == "approved" or (expired and request.auto_approve_on_timeout)

@@ -121,7 +121,7 @@ class Schedule(NamedTuple):
         return self._replace(workflow=self.workflow + NEWER * (format - FIRST_FORMAT))
 
     def settled(self, now: int) -> Schedule:
-        """Return the schedule with all ticks up to `now` accounted for, and with its next tick."""
+        """Return the schedule moved on to its first tick after `now`. Unlike `settle`, this counts no missed ticks."""
         next_at = None if self.paused_at is not None else self.timing.next_tick(now)
         return self._replace(settled_at=now, next_at=next_at)
 

@@ -3,6 +3,9 @@
 They find problems that keep a client from starting, such as an unreachable server, and problems that only do harm
 later, such as unsafe durability settings. They use a plain connection instead of a store, because opening a store would
 migrate the schema. Nothing in the database is changed.
+
+`examine` lists the checks. Each returns a `Finding`: the check's name, a level (``good``, ``note`` or ``bad``) and a
+message.
 """
 
 from __future__ import annotations
@@ -70,8 +73,8 @@ def examine(url: str) -> Iterator[Finding]:
 def find_lasting_lock(url: str, tables: Collection[str] | None) -> str | None:
     """Describe a lock that blocks reads of one of `tables`, or of any table if `tables` is None.
 
-    Returns None if there is no such lock, or none is left after `_LOCK_TIMEOUT_S`. The command calls this before checks
-    that use a client, which would wait for the lock without a timeout.
+    Returns None if there is no such lock, or none is left after `_LOCK_TIMEOUT_S`. ``osp doctor`` calls this before the
+    checks that use a client, which would wait for the lock without a timeout.
     """
     address = parse_address(url)
     with _connected(address) as connection:
@@ -107,6 +110,7 @@ def _run_check(
         # Several checks read the schema version, so only one of them reports this error.
         return Finding("server", "bad", str(error)) if name == "schema" else None
     except EngineError as error:
+        # The failed transaction must end before the locks can be queried.
         connection.end("ROLLBACK")
         # After a lock timeout, the holder of the lock is more useful to report than the error.
         lock = _find_lock(connection, address, None) if isinstance(error.__cause__, CANCEL_ERRORS) else None
@@ -171,6 +175,7 @@ def _check_durability(connection: Connection) -> Finding:
     disabled = [
         name for name in ("synchronous_commit", "fsync", "full_page_writes") if _read_setting(connection, name) == "off"
     ]
+    # This is bad only if a synchronous standby is configured.
     if not disabled and _read_setting(connection, "synchronous_commit") == "local":
         problem = "synchronous_commit is local, so commits wait for no standby and a failover loses the last results"
         text = f"{problem}; set it to on for the server, this database and this role"
@@ -197,6 +202,7 @@ def _check_transactions(connection: Connection) -> Finding:
     if not old_transactions:
         return Finding("transactions", "good", f"no transaction has been open for more than {_MAX_TRANSACTION_AGE_S} s")
     pid, _, seconds, xid_age = old_transactions[0]
+    # `seconds` is None if our role may not see when the transaction began.
     age = f"{xid_age} transactions" if seconds is None else f"{seconds} s"
     problem = f"{_describe_session(connection, pid)} has had a transaction open for {age}"
     advice = f"unless you need it, as for a backup, end it: SELECT pg_terminate_backend({pid})"

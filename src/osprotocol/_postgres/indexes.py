@@ -55,6 +55,7 @@ def unfinished_indexes(connection: Connection, address: Address) -> dict[str, li
         return {}
     drop_prefix = f"DROP INDEX CONCURRENTLY IF EXISTS {schema}."
     statements_by_index: dict[str, list[str]] = {}
+    # The indexes that should exist are those that any migration script creates.
     for name, definition in migrations.CREATE_INDEX.findall("\n".join(migrations.MIGRATIONS.values())):
         if not validity_by_index.get(name):  # missing or invalid
             create = f"CREATE INDEX CONCURRENTLY {name} {definition.replace('{schema}', schema)}"
@@ -98,6 +99,8 @@ class IndexBuilder:
     def finish(self, notify: Callable[[str], None]) -> None:
         """Block until this process or another has finished all indexes, or until the builder is closed.
 
+        Unless it raises, this then clears `lacks_indexes`, so that the store's queries drop their slower fallbacks.
+
         Args:
             notify: called with a message for the operator if there is anything to build.
 
@@ -107,6 +110,7 @@ class IndexBuilder:
         try:
             with (
                 translating_errors(self._address.display_url),
+                # The connection is kept in an attribute, so that `close` can abort it from another thread.
                 closing(Connection(self._address, self._queries)) as self._connection,
             ):
                 if names := unfinished_indexes(self._connection, self._address):
@@ -131,6 +135,8 @@ class IndexBuilder:
             if may_build:
                 # This releases the previous statement's snapshot, which the build would otherwise wait for.
                 lock_connection.run_script("SELECT")
+                # A build may take long. Behind a pooler, session settings would leak to other clients, so the timeouts
+                # stay.
                 if not connection.is_pooled:
                     timeouts = NO_TIMEOUTS | no_session_timeouts(connection.session.info.server_version)
                     connection.execute(set_config(timeouts, is_local=False))

@@ -175,7 +175,12 @@ def migrate(connection: Connection, address: Address) -> None:
 def _plan_upgrade(connection: Connection, address: Address, version: int) -> list[_UpgradeTransaction]:
     """Return the transactions that upgrade the schema from `version`, where 0 means that there is no schema.
 
-    Only the last transaction changes the version. The earlier ones can be repeated if the upgrade is interrupted.
+    A new schema takes one transaction. An upgrade takes these, of which all but the last can be repeated if it is
+    interrupted:
+
+    1. a probe, which only takes the locks;
+    2. one for each of the `_SEPARATELY_LOCKED_TABLES` that gets new columns;
+    3. the rest of all scripts, which also records the new version.
     """
     script = ""
     for number in range(version + 1, SCHEMA_VERSION + 1):
@@ -214,6 +219,7 @@ def _lock_tables(connection: Connection, address: Address, tables: list[str], de
         name, is_exclusive = busy
         # Other sessions may lock the busy table before the rest, so the next try locks it first too.
         tables.insert(0, tables.pop(tables.index(name)))
+        # This releases the table locks of the failed try. The advisory lock is older than the savepoint, and stays.
         connection.execute("ROLLBACK TO unlocked")
         arguments = f'"{address.schema}".{name}', is_exclusive
         holders = set(connection.execute(_LOCK_HOLDERS, arguments).rows)
@@ -235,7 +241,8 @@ def _try_lock_tables(connection: Connection, address: Address, names: list[str])
     """Try once to lock all named relations. Return None on success, or else the relation that timed out.
 
     The first round takes ``SHARE UPDATE EXCLUSIVE`` locks, which stop autovacuum but let reads and writes continue. The
-    second takes ``ACCESS EXCLUSIVE`` locks. The flag beside the returned name is True if the second round failed.
+    second takes ``ACCESS EXCLUSIVE`` locks. The flag beside the returned name is True if the second round failed. A
+    view is recognized by the suffix ``_view``, so a new view must have it.
     """
     for mode, timeout_s in (("SHARE UPDATE", _VACUUM_TIMEOUT_S), ("ACCESS", _LOCK_TIMEOUT_S)):
         deadline = monotonic_s() + timeout_s
@@ -273,7 +280,8 @@ def _online_script(connection: Connection, number: int) -> str:
     script = CREATE_INDEX.sub("", MIGRATIONS[number])
     script = _DROP_INDEX.sub(rename_instead, script)
     if number == 4 and not connection.rows("find_setting", ("moved-from",)):
-        # These statements only repair rows that ``osp move`` copied from a file, and this schema has none.
+        # Old releases only: these statements repair rows that ``osp move`` copied from a file, and this schema has
+        # none.
         script = re.sub(r"(?m)^(WITH|UPDATE) [^;]+;", "", script)
     # Migrations after version 4 must find their rows by index, so plans that read whole tables are turned off for them.
     may_scan = number <= 4

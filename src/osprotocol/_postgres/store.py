@@ -1,16 +1,21 @@
 """The PostgreSQL store: one process's handle on the database, which commits batches and opens readers.
 
-Commits use optimistic concurrency. Every change of a run inserts the run's next event number, which is unique, so of
-two processes that decide on the same state, the second fails. It then runs all operations of its batch again, which is
-called a try. If the connection is lost after a commit was sent, the commit is in doubt, and later tries check whether
-it was stored before they write anything.
+A *batch* is a list of *operations*, units of work that `_store/writer.py` has queued for one transaction. Commits use
+optimistic concurrency. Every change of a run inserts the run's next event number, which is unique, so of two processes
+that decide on the same state, the second fails. It then runs all operations again. Each such round is a *try*; neither
+word refers to a workflow's steps here.
 
-The base class `Follower` reads what other processes have committed, on the thread of the `NotificationListener`. While
-nothing in the process works or waits, the store rests: it stops listening and keeps only one connection.
+To follow a commit, read `commit`, `_commit_with_retries`, `_decide_and_write`, `_send_commit` and `_publish_commit`.
+They use these terms:
 
-To follow a commit, read `commit`, `_commit_with_retries`, `_decide_and_write`, `_send_commit` and `_publish_commit`. An
-*assumption* is a read that a try skips, and that its commit verifies (`commits/transaction.py`). A *gap* is a change by
-another process that this process has not seen when it commits to the same run (`Follower._read_gaps`).
+- *in doubt*: the connection was lost after the commit was sent. Later tries check whether it was stored.
+- *assumption*: a read that a try skips, and that a *guard* query in its commit verifies (`commits/transaction.py`). One
+  is the *predicted* state of a new run, which a worker claims unread.
+- *gap*: a change by another process that this process has not seen when it commits to the same run.
+
+The base class `Follower` (`changes/follower.py`) reads what other processes have committed, on the thread of the
+*listener* (`changes/listener.py`). While nothing in the process works or waits, the store *rests*: it stops listening
+and keeps only one connection.
 """
 
 from __future__ import annotations
@@ -58,8 +63,10 @@ from osprotocol._tracing.error_log import is_interrupt
 from osprotocol.errors import EngineClosedError, OSProtocolError, StoreError
 
 _TURN_LOCK_PERIOD_S: Final = 1.0
-"""How long commits take the turn lock after one of them timed out on an advisory lock. See
-`PostgresTransaction.lock`."""
+"""How long commits take the *turn lock* after a commit has timed out on an advisory lock.
+
+The turn lock is taken before all others, so its holders cannot deadlock; see `PostgresTransaction.lock`.
+"""
 _MAX_TRIES: Final = 100
 """Each conflict means that another process made progress, so this bound only guards against our own bugs."""
 _RESTING_HEARTBEAT_INTERVAL_S: Final = 15.0
@@ -98,6 +105,7 @@ class PostgresStore(Follower):
         save: copies the whole schema into a file, for `backup`.
     """
 
+    # For the `Store` protocol: there is no file, queries take a round trip, and processes commit at the same time.
     path = None
     dialect = DIALECT
     is_local = False
@@ -121,13 +129,15 @@ class PostgresStore(Follower):
         self._sending: threading.Event | None = None
         # Until this time on the monotonic clock, commits take the turn lock; see `PostgresTransaction.lock`.
         self._use_turn_lock_until_s = 0.0
-        # Carries `PostgresTransaction.had_rare_keys` from one commit to the next.
+        # Whether the query that commits assume to be empty found rows last time; see `PostgresTransaction.rare_keys`.
         self._had_rare_keys = False
         self._readers: list[PostgresReader] = []
         first_connection = open_first_connection(self._new_connection, self._set_up)
         self._failover = Failover(self._new_connection, self._server_is_behind, self._on_new_server)
         self._write_connections = WriteConnections(self._failover.register(first_connection), self._failover.reconnect)
+        # The event loop uses this reader, so it connects without the retries of `reconnect`.
         self.loop_reader = self._new_reader(self._failover.connect)
+        # Notifies the workers of runs that were started in the application's own transaction, once that has committed.
         self._caller_commits = CallerCommitWatcher(
             self._failover.connect,
             # The listener ignores notifications from this process's write connections, but must receive these. So a
@@ -227,7 +237,8 @@ class PostgresStore(Follower):
         """Run every operation in one transaction and commit; the caller holds `lock`.
 
         A rejected operation gets its `error`, and the others are committed. If the server rejects the writes of a
-        batch, the batch is split into several commits, so that one bad operation does not block the others.
+        batch, `CommitBatch.split` calls this method again for each half, so that one bad operation does not block the
+        others.
         """
         batch = CommitBatch(operations)
         batch.external_changes = self.change_queue.take()
@@ -250,7 +261,10 @@ class PostgresStore(Follower):
             operation.error = cause
 
     def wait_until_sending(self, start_commit: Callable[[], None], timeout_s: float) -> None:
-        """Call `start_commit`, and block until a commit is about to be sent, or for `timeout_s` at most."""
+        """Call `start_commit`, and block until a commit is about to be sent, or for `timeout_s` at most.
+
+        The writer calls this on the event loop. `_send_commit` ends the wait from the committing thread.
+        """
         sending = self._sending = threading.Event()
         start_commit()
         sending.wait(timeout_s)
@@ -288,6 +302,7 @@ class PostgresStore(Follower):
             if connection is not None:
                 with contextlib.suppress(psycopg.Error):
                     connection.end("ROLLBACK")
+            # After a failure, the cached states of the worker's runs cannot be trusted either.
             self.owned.clear()
             transaction = None if current_try is None else current_try.transaction
             return batch.fail(transaction, translate_error(error, self.address.display_url), error)
@@ -330,6 +345,7 @@ class PostgresStore(Follower):
             # would then overwrite the error.
             raise error
         self.before_commit(transaction)
+        # This check follows the operations. If they have seen an earlier try's commit, the check sees it too.
         earlier_commit = next(
             (commit for commit in retry_state.commits_in_doubt if commit.transaction.was_committed(connection)), None
         )
@@ -339,8 +355,10 @@ class PostgresStore(Follower):
             if transaction.predicted_key is not None:
                 transaction.complete_predicted(connection.rows("identity_of_run", (transaction.predicted_key,)))
             gaps = self._read_gaps(connection, transaction)
+            # The notification may have been lost with the connection, so the listener sends it.
             unsent_payload = transaction.notify_payload(self.owned.worker_key)
         else:
+            # Raises `StaleStateError` if a run that was only read has changed since.
             transaction.check_unchanged()
             gaps = self._read_gaps(connection, transaction)
             current_try.is_sent = True
@@ -374,6 +392,7 @@ class PostgresStore(Follower):
             # has conflicted with them.
             if failed_try.is_sent:
                 retry_state.commits_in_doubt.append(_CommitInDoubt(failed_try.transaction, failed_try.operations))
+            # The server's idle timeout may have ended the session of a slow try, so the next try gets more time.
             retry_state.timeouts |= idle_timeout_after(monotonic_s() - failed_try.begun_at_s)
             return True
         return False
@@ -396,12 +415,14 @@ class PostgresStore(Follower):
     def _send_commit(self, connection: Connection, transaction: PostgresTransaction) -> NotifyPayload | None:
         """Commit, and notify other processes in the same round trip if that is urgent and possible.
 
-        Returns the payload that the listener must still send, or None if there is none.
+        Returns the *payload*, the content of the notification, if the listener must still send it; otherwise None. A
+        payload is urgent unless it only reports the progress of this worker's runs.
 
         Raises:
             WrongAssumptionError: an assumption that saved a read was wrong, so nothing was written.
         """
         if transaction.has_rows():
+            # Writes only the large values and audit records. All other rows are in `last_statement`.
             transaction.write()
         payload = transaction.notify_payload(self.owned.worker_key)
         statement = transaction.last_statement(is_synced=self._is_synced)
@@ -433,6 +454,7 @@ class PostgresStore(Follower):
         try:
             if queued_payload is not None:
                 payload.merge(queued_payload)
+            # These are for the query "ring", which sends one NOTIFY for each text.
             arguments = BinaryArguments([self._channel.encode(), text_array([*payload.texts()])])
             result, is_notified = connection.commit(statement, SqlStatement(self._queries["ring"], arguments))
         finally:
@@ -453,6 +475,7 @@ class PostgresStore(Follower):
         # The loop repeats only if another process has generated the same key.
         while True:
             now = self.clock.now()
+            # With `after_key=0`, the key need not be higher than that of any other run.
             decision = decide(None, start._replace(key=self._keys.next(now, after_key=0)), now)
             state = await store_start(query, decision, self._caller_commits)
             if state is not None:
@@ -467,8 +490,10 @@ class PostgresStore(Follower):
     def send_heartbeat(self, connection: Connection) -> None:
         """Send a heartbeat, read those of other workers, and close idle connections. Runs on the listener's thread."""
         revision = self.heartbeat.revision
+        # False means that another process has declared this process's worker dead.
         if not self.heartbeat.beat(connection, self.clock):
             self.worker_status_check.request()
+        # The set of workers, or their state, has changed. `wake_readers` wakes the event loop, not a `PostgresReader`.
         if self.heartbeat.revision != revision and self.owned.worker_key is not None:
             self.wake_readers()
         readers_by_last_use = sorted(

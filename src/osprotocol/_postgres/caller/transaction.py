@@ -1,8 +1,10 @@
 """Stores a run in the application's own transaction, so that the run commits together with the application's rows.
 
-This implements starts with ``connection=``; "the caller" is the application. The connection belongs to the caller, and
-may come from psycopg, SQLAlchemy or Django, with any settings. So the queries in ``sql/start.sql`` rely on as little as
-possible: each takes texts, usually JSON, and returns a single value.
+This implements starts with ``connection=``; "the caller" is the application. `PostgresStore` wraps the connection with
+`query_on`, and passes the result to `find_joined`, `store_start` or `add_starters`. Nothing here commits.
+
+The connection may come from psycopg, SQLAlchemy or Django, with any settings. So the queries in ``sql/start.sql`` rely
+on as little as possible: each takes texts, usually one JSON text named ``given``, and returns a single value.
 """
 
 from __future__ import annotations
@@ -52,6 +54,7 @@ def query_on(connection: Any, schema: str) -> Query:
         # The queries write a parameter as {name}. Replace that with the driver's placeholder.
         for name in values:
             sql = sql.replace(f"{{{name}}}", f":{name}" if is_sqlalchemy else f"%({name})s")
+        # Under the blocking client, this runs on the application's thread, to which the connection may belong.
         return await call_as_caller(partial(execute_on, connection, sql, values))
 
     return query
@@ -109,6 +112,7 @@ def _recover_from_interrupt(connection: object) -> Iterator[None]:
     try:
         yield
     except BaseException:
+        # A connection of psycopg2, or one in pipeline mode, is left alone.
         if isinstance(connection, psycopg.Connection) and not connection.pgconn.pipeline_status:
             _end_statement(connection)
         raise
@@ -150,6 +154,8 @@ def _first_value(row: tuple[Any, ...] | None) -> Any:
 async def can_store_on(connection: Any, schema: str, readers: ReaderPool) -> bool:
     """Return whether the caller's connection leads to the database of the runs, and may start runs there.
 
+    `django/transactions.py` asks this. `readers` are the store's own connections.
+
     Both connections query the identity of their database. Comparing URLs would not work, because host names differ, and
     poolers and replicas may stand in between.
     """
@@ -175,8 +181,10 @@ async def store_start(query: Query, decision: Decision, commits: CallerCommitWat
         "events": json.dumps([dict(zip(_EVENT_COLUMNS, event, strict=True)) for event in events]),
     }
     if (transaction_id := await query("start", values)) is not None:
+        # The watcher polls until this transaction has ended, and then notifies the workers.
         commits.add(int(transaction_id), state)
         return state
+    # The insert has conflicted, on the run's id or on its key.
     existing = _split_key_and_text(await query("known", {"id": json.dumps([state.id])}))
     if existing is None:
         return None
@@ -186,8 +194,9 @@ async def store_start(query: Query, decision: Decision, commits: CallerCommitWat
 
 async def find_joined(query: Query, start: Start, quota: Quota, now: int) -> tuple[int, str] | None:
     """Return the key and id of the run that a start with ``when_full="join"`` joins; None if it must start a run."""
-    # "line" is the stored name for the queue of a limit, and "side" is the name of its side queue.
+    # "line" is the stored name for the queue of a limit. Starts in its "side" queue count against the rate too.
     arguments = {"line": start.line, "side": f"{start.line}{SIDE_QUEUE_SUFFIX}", "workflow": start.workflow, "now": now}
+    # The limit is reached with `runs` unfinished runs, or with `starts` starts after the instant `since`.
     limits = {"runs": quota.runs, "starts": quota.starts, "since": now - quota.per_ms * US_PER_MS}
     return _split_key_and_text(await query("joined", {"given": json.dumps(arguments | limits)}))
 
@@ -202,9 +211,9 @@ def _split_key_and_text(joined_text: str | bytes | None) -> tuple[int, str] | No
 
 
 async def add_starters(query: Query, key: int, names: tuple[str, ...]) -> None:
-    """Add starters to the policy of a run that the caller's transaction has stored and not yet committed.
+    """Add people to the *starters*, who count as having started a run, in the caller's uncommitted transaction.
 
-    No other transaction can have seen the run, so its row is updated without a new event.
+    That transaction has stored the run, and no other can have seen it. So its row is updated without a new event.
     """
     stored_policy = await query("policy", {"given": json.dumps([key])})
     if stored_policy is not None:  # Otherwise the run has been deleted.

@@ -1,14 +1,18 @@
 """The part of the PostgreSQL store that reads what other processes have committed.
 
-`NotificationListener` calls `Follower.read_changes` with each notification, which names the changed runs. It also calls
-it periodically for a scan, which searches the end of the journal for changes whose notifications were lost. Only
-watched runs are read: those that the worker owns, and those that the engine's `ChangeFilter` selects, such as runs with
-a handle. Their changes are queued for the event loop. To deliver each event once and in order, the follower remembers
-the last event that this process has seen of each run.
+The *listener* (`listener.py`) is a thread that calls `Follower.read_changes` with the *payload* of each notification,
+which names the changed runs. Periodically it passes None for a *scan*, which searches the end of the journal for
+changes whose notifications were lost. The follower reads the new events of watched runs, queues them for the event
+loop, and tells the worker of ready runs and timers.
 
-The listener (`listener.py`) *rests* while nothing in the process works or waits, and misses notifications meanwhile. A
-`Horizon` (`_postgres/reads/watermark.py`) is a position in the journal that allows for transactions which are still
-open. A *blocking caller* is a thread that waits for a run without the event loop (`_blocking/direct.py`).
+- *watched*: the worker owns the run, or the engine's `ChangeFilter` selects it, for example because it has a handle.
+- *announced*: a notification or a scan has named the event, whether or not its run is watched.
+- *seen*: this process has queued or written the event. Only later events are delivered, so each comes once and in
+  order.
+- An event has a *number* within its run, and an *id* in the whole journal. Ids can become visible out of order, so a
+  scan's position is a `Horizon` (`_postgres/reads/watermark.py`), whose `settled_id` has no open transaction below it.
+- The listener *rests* while nothing in the process works or waits, and misses notifications meanwhile.
+- A *blocking caller* is a thread that waits for a run without the event loop (`_blocking/direct.py`).
 """
 
 from __future__ import annotations
@@ -180,6 +184,8 @@ class Follower(ABC):
             self.counters.count_external_commit()
             return
 
+        # Whether the changed runs may be of workflows that this process executes, and of workflows whose callbacks it
+        # calls.
         is_served = _may_concern(payload, self.change_filter.workflows())
         may_have_callbacks = _may_concern(payload, self.change_filter.workflows(with_callbacks=True))
         watched = self._filter_watched(set(first_event_by_run), may_have_callbacks=may_have_callbacks)
@@ -188,6 +194,7 @@ class Follower(ABC):
             return
         state_by_run, events_by_run = self._read_since(connection, self._last_seen(watched, first_event_by_run))
         work = _find_work(connection, payload, is_served=is_served)
+        # Keep the listener awake for the next changes of these runs.
         if watched and self._is_waiting_client():
             self.follow()
 
@@ -292,6 +299,7 @@ class Follower(ABC):
         """Make the next scan begin at the current end of the journal. The store also calls this when it opens."""
         self.watermark.advance(connection)
         horizon = self.watermark.horizon
+        # Earlier ids are skipped too if an open transaction has yet to commit them.
         self._scan_horizon = horizon.with_min_floor(horizon.last_id)
 
     def _read_since(
@@ -317,6 +325,7 @@ class Follower(ABC):
             request = RequestState._make(columns)
             # Each query has its own snapshot, so a request may have been closed after the state was read.
             if (state := states.get(request.run)) is not None and closing_event <= state.event:
+                # If the state already has the request, that copy wins.
                 request_by_key = {loaded_request.key: loaded_request for loaded_request in (request, *state.requests)}
                 states[state.key] = state.replace(requests=tuple(request_by_key[key] for key in sorted(request_by_key)))
         if events:
@@ -337,6 +346,8 @@ class Follower(ABC):
                     signal.set()
         else:
             self.watermark.advance(connection)
+        # No later scan needs to go back before what the last scan has settled. This scan begins at the last one's end,
+        # or earlier if a transaction that was open then has ended since.
         horizon = self.watermark.horizon.with_min_floor(self._scan_horizon.settled_id)
         # Each row has the key of a run, and the numbers of its first and last event in the scanned part.
         rows = connection.rows("runs_changed_after", (self._scan_horizon.unchanged_until(horizon),))
@@ -387,6 +398,7 @@ class Follower(ABC):
                 self._newest_written = key, events[-1].number, events[-1].at
             if events or key in batch.external_changes:
                 self._mark_seen(state)
+        # The predictor guesses the state of the next new run from this run, so that it can be claimed unread.
         if transaction.claimed and (last_ready_run := transaction.last_ready_run) is not None:
             self._new_run_predictor.learn(last_ready_run)
         if transaction.has_deleted:
@@ -438,10 +450,11 @@ class Follower(ABC):
             return []
         # These are the names of the workflows and queues that may have callbacks here. None means all.
         names = self.change_filter.workflows(with_callbacks=True)
+        # A predicted run is new, and its commit reads its journal.
         if names == () or transaction.predicted_key is not None:
             return []
-        stored = (run.state for run in transaction.dirty_runs if not run.is_new)
-        unseen = (state for state in stored if state.key not in self._seen_event_by_run)
+        existing_states = (run.state for run in transaction.dirty_runs if not run.is_new)
+        unseen = (state for state in existing_states if state.key not in self._seen_event_by_run)
         return [state.key for state in unseen if names is None or (state.queue or state.workflow) in names]
 
     def _server_is_behind(self, connection: Connection) -> bool:
@@ -466,9 +479,9 @@ class Follower(ABC):
         connection.rows("skip_event_ids", (self.watermark.horizon.last_id,))
         seen_event_by_run = self._seen_event_by_run.copy()
         last_event_by_lossy_run = {
-            run: last
-            for run, last in connection.rows("latest_events", (bigint_array(list(seen_event_by_run)),))
-            if last < seen_event_by_run[run]
+            run: last_stored_event
+            for run, last_stored_event in connection.rows("latest_events", (bigint_array(list(seen_event_by_run)),))
+            if last_stored_event < seen_event_by_run[run]
         }
         self._seen_event_by_run.update(last_event_by_lossy_run)
         self._newest_seen = _NO_EVENT

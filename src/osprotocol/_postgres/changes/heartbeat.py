@@ -1,9 +1,12 @@
 """Detects dead workers through heartbeat counters, without comparing the clocks of different machines.
 
-Each worker has a counter in its row of ``workers``, which the listener's thread of its process increments regularly.
-The same query reads the counters of all other workers, and each process times on its own monotonic clock how long they
-stay unchanged. The engine reaps a worker that counts as dead, which means that it releases the worker's runs for others
-to claim. The query also corrects the `ServerClock`, and reports whether there is a synchronous standby.
+Each worker has a counter in its row of ``workers``. The listener's thread (`listener.py`) regularly calls
+`Heartbeat.beat`, through the store. That is a *heartbeat*: one query that increments the counters of this process's
+workers, and reads those of all others, which is an *observation*. Each process times on its own monotonic clock how
+long a counter stays unchanged. The engine asks `is_alive`, and *reaps* a dead worker: it releases the worker's runs for
+others to claim.
+
+The same query corrects the `ServerClock`, and reports whether there is a synchronous standby.
 """
 
 from __future__ import annotations
@@ -76,10 +79,12 @@ class Heartbeat:
 
     Attributes:
         revision: incremented by each heartbeat that finds changed or dead workers, or runs whose owner is gone.
+            `_engine/worker/membership.py` then looks at the workers again.
         last_sent_at: when the last successful heartbeat began, on the monotonic clock.
         on_leaving: called when a worker of this process leaves. The listener sets it, to send a heartbeat at once.
     """
 
+    # Unlike with SQLite, other processes do not see at once that a worker's process has ended.
     ends_with_process = False
 
     def __init__(self, replication: Replication) -> None:
@@ -124,6 +129,7 @@ class Heartbeat:
             observation = self._observation_by_worker.get(worker)
             if observation is None:
                 return True  # The worker may have just joined.
+            # This counts up to the last observation and not up to now, so our own outage makes nobody dead.
             silent_s = self._observed_at - observation.since_s
             return silent_s < _SILENT_S_BY_COUNT.get(observation.beats, SILENT_S)
 
@@ -154,6 +160,7 @@ class Heartbeat:
             connection.execute_write("stop_beating", (count, [worker]))
         sent_at = clock.local_now() if isinstance(clock, ServerClock) else 0
         rows = connection.rows("beat", (bigint_array(own_workers),))
+        # `updated_count` is how many of our workers were still alive. Orphans are runs whose owner is gone.
         server_time, updated_count, has_orphans, has_standby, *_ = rows[0]  # These are the same in every row.
         self._replication.record_standby(connection, has_standby)
         if isinstance(clock, ServerClock):
@@ -170,6 +177,7 @@ class Heartbeat:
             if updated_count == len(own_workers):
                 # Not the current time, because the process may have been frozen since the query.
                 self.last_sent_at = started_at
+        # The None says that the runs which a worker holds are not considered.
         summaries = [
             _WorkerSummary(row.key, row.digest, is_responsive=silent_since(row.seen_at, None, clock.now()) is None)
             for row in workers

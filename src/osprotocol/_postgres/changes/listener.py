@@ -1,12 +1,16 @@
 """The background thread that exchanges ``LISTEN``/``NOTIFY`` notifications with other processes.
 
-A notification is only a wakeup; the store reads the changes themselves from the journal. It is never sent inside a
-commit, because the server would then sync commits one at a time. Where notifications cannot be received, as behind a
-pooler, the thread polls instead. It also sends the heartbeats and advances the `Watermark`, all on a connection of its
-own. While nothing in the process works or waits, the listener rests: it closes its connection and sleeps.
+`PostgresStore` creates the listener and provides its callbacks. The thread has a connection of its own, and repeats
+`_run_once`: send a heartbeat, send the queued notification, scan, advance the watermark, each if it is due, and then
+wait for notifications.
 
-A *scan* searches the end of the journal for changes whose notifications were missed; `follower.py` does the reading.
-The *watermark* is the event id up to which all commits are visible (`_postgres/reads/watermark.py`).
+- A *payload* is the content of a notification. It names changed runs, and `follower.py` reads the changes. It is never
+  sent inside a commit, because the server would then sync commits one at a time. An *urgent* payload is sent at once.
+  Others only report progress, and are *gathered* for a moment and merged.
+- A *scan* searches the end of the journal for changes whose notifications were missed. Where notifications cannot be
+  received, as behind a pooler, frequent scans replace them, which is *polling*.
+- The *watermark* is the event id up to which all commits are visible (`_postgres/reads/watermark.py`).
+- While nothing in the process works or waits, the listener *rests*: it closes its connection and sleeps.
 """
 
 from __future__ import annotations
@@ -195,12 +199,16 @@ class NotificationListener:
             self._connection.close()
 
     def _update_resting(self) -> None:
-        """Set `is_resting` to whether nothing needs the listener."""
+        """Set `is_resting` to whether nothing needs the listener.
+
+        `is_needed` only keeps an awake listener awake. A rest is ended by `stay_awake`, `send` or a worker that leaves.
+        """
         if monotonic_s() < self._awake_until or self._unsent is not None or self._heartbeat.is_leaving:
             self.is_resting = False
             return
         was_resting = self.is_resting
-        # The flag is set before `is_needed` is called, so that a need that arises right now wakes the thread.
+        # The flag is set first, so that a concurrent `stay_awake` either sees it and wakes the thread, or has already
+        # moved `_awake_until`, which the last line reads again.
         self.is_resting = True
         if not was_resting and self._is_needed():
             self._awake_until = monotonic_s() + _LINGER_S
@@ -230,6 +238,7 @@ class NotificationListener:
         if now - self._polled_at >= self._poll_every_s:
             self._polled_at = now
             is_polling = not self._is_listening
+            # None asks for a scan.
             self._on_changes(connection, None, is_polling)
         if not self._watermark.is_behind:
             self._watermark_interval_s = _WATERMARK_INTERVAL_S
@@ -240,9 +249,9 @@ class NotificationListener:
 
     def _advance_watermark(self, connection: Connection, now: float) -> None:
         """Try to advance the watermark. If it does not move, wait twice as long before the next try."""
-        previous_event = self._watermark.event_id
+        previous_event_id = self._watermark.event_id
         self._watermark_checked_at = now
-        if self._watermark.advance(connection) != previous_event:
+        if self._watermark.advance(connection) != previous_event_id:
             self._watermark_interval_s = _WATERMARK_INTERVAL_S
             self._on_readable()
         else:
@@ -259,6 +268,7 @@ class NotificationListener:
         if payload.has_worker_changes:
             # The heartbeat query reads the other workers, so run it at once.
             self._beat_at = 0.0
+        # False: this is not a poll.
         self._on_changes(connection, payload, False)
         if self._may_lag():
             self._wait((self._wakeup.fileno(),), min(_LAG_S, self._pause_s()))
@@ -308,6 +318,7 @@ class NotificationListener:
             self._unsent = None
         self._sent_at = now
         try:
+            # The query "ring" sends one NOTIFY for each text.
             connection.rows("ring", (self._channel, list(payload.texts())))
         except psycopg.Error:
             self.send(payload)  # It is sent again on the next connection.
@@ -331,7 +342,10 @@ class NotificationListener:
         return max(0.0, min(pauses))
 
     def _wait(self, descriptors: Iterable[int], seconds: float) -> bool:
-        """Wait until a descriptor is readable, for `seconds` at most. Return False if the time has run out."""
+        """Wait until a descriptor is readable, for `seconds` at most. Return False if the time has run out.
+
+        Other threads end the wait by setting `_wakeup`, which is reset here. After `close`, this returns True at once.
+        """
         if self._closing:
             return True
         poller = select.poll()

@@ -1,9 +1,13 @@
 """Caches the rows that a transaction has read ahead, and tracks which of them its own writes have made stale.
 
-A transaction fetches many reads in one round trip before its operations need them. Each read is a `Need`: the name of a
-query with its arguments. An operation must still see what earlier operations wrote, so a write invalidates the cached
-reads of the tables that it changes. The tables are found by regular expressions on the SQL. Invalidating too much only
-costs a round trip, but invalidating too little gives an operation stale rows.
+`PostgresTransaction` (`transaction.py`) has one `ReadCache`. It fetches many reads in one round trip with `fetch`,
+serves its operations with `rows`, and reports each write to `record_write`. A read is a `Need`: the name of a query in
+`QUERIES`, with its arguments.
+
+An operation must still see what earlier operations wrote. So by default a write makes all cached reads of its tables
+stale, which are found by regular expressions on the SQL; `_INVALIDATION_RULES` has the exceptions. Nothing is removed
+at the write: the `WriteLog` notes it, and `ReadCache.get` checks that log. Invalidating too much only costs a round
+trip, but invalidating too little gives an operation stale rows.
 """
 
 from __future__ import annotations
@@ -34,7 +38,7 @@ class _Stale(Enum):
 
 
 class _SameArgument(NamedTuple):
-    """The rule that a write makes only those reads stale that have a certain one of its arguments among their own."""
+    """The rule that a write makes a read stale only if its argument at `position` is among the read's arguments."""
 
     position: int  # among the arguments of the write, from 0
 
@@ -197,6 +201,7 @@ class ReadCache:
             return cached
         self.misses += 1
         query, arguments = need
+        # A read that is in the cache at this point is stale, and is refreshed.
         should_cache = query == LOAD_RUN or need in self._cached_by_need or need in self.expected
         if should_cache or self.expected:
             rows = list(self.fetch([need])[need])
@@ -220,6 +225,7 @@ class ReadCache:
         self.record_write(LOAD_RUN, loads)
         missing = [
             *((LOAD_RUN, load_arguments) for load_arguments in loads),
+            # The query can also return one closed request by its id. None asks for no such request.
             *(("open_requests", (*load_arguments, None)) for load_arguments in loads),
         ]
         missing += [need for need in wanted if self.get(need) is None]

@@ -1,12 +1,17 @@
 """Builds the single SQL statement that writes the rows of a commit, so that a commit takes one round trip.
 
-The statement is a ``WITH`` query with one common table expression (CTE) for each kind of row: changed runs, new runs,
-events, requests, logs and replies. ``sql/commit.sql`` has the template of each. The values are sent in binary form, as
-one array for each column, or as plain values if a CTE has only one row. Columns of runs that are rarely used are left
-out when no run in the commit needs them.
+`PostgresTransaction.last_statement` creates a `CommitStatement` from the changed runs, calls `add` for the other rows,
+and then `build`. The result is a ``WITH`` query with one common table expression (CTE) for each kind of row, from the
+templates in ``sql/commit.sql``. In outline::
 
-A new column of runs needs no change here: it is always sent unless it is added to one of the lists below. The lists
-only affect speed, because the values are compared before a column is left out.
+    WITH obstacles AS (the guard, if any), changed AS (UPDATE runs ...), events AS (INSERT INTO journal ...)
+    SELECT 1 / (runs found = runs expected)::int
+
+A *guard* is a query that must find no rows, or else nothing is written. The division fails if a run was deleted. Values
+are sent in binary form, as one array for each column, or as plain values if a CTE has only one row.
+
+A new column of runs needs no change here: it is always sent unless it is added to one of the lists of rarely used
+columns below. Those only affect speed, because the values are compared before a column is left out.
 """
 
 from __future__ import annotations
@@ -137,6 +142,7 @@ class CommitStatement:
         for run in runs:
             if run.is_new:
                 new_states.append(run.state)
+            # The comparison ignores `updated_at`.
             elif not run.events and run.before == run.state.replace(updated_at=run.before and run.before.updated_at):
                 # Nothing has changed. Without an event to conflict on, writing the row could undo what another process
                 # commits in the meantime. (`run.before` is the state before the transaction, or None.)
@@ -232,6 +238,7 @@ def _build_sql(
         definitions.append(_cte_sql(cte, placeholder_numbers, schema, condition, is_single=is_single))
 
     # The final SELECT counts the runs that still exist, and divides by zero if any is missing.
+    # The template tests that updated runs ("changed") plus runs that only get events ("still") equal "meant".
     count_check = {"{changed}": "0", "{still}": "0", "{meant}": f"${next(placeholder_numbers)}"}
     if any(cte.name == "changed" for cte, _ in ctes):
         count_check["{changed}"] = "(SELECT count(*) FROM changed)"
@@ -257,6 +264,7 @@ def _cte_sql(cte: _Cte, placeholder_numbers: Iterator[int], schema: str, conditi
         "{rows}": f"(SELECT {', '.join(values)}{condition}) AS d ({', '.join(columns)})",
         "{columns}": ", ".join(columns),
         "{schema}": f'"{schema}"',
+        # The two "taken" entries are the SET lists of the UPDATE of runs and of the upsert of requests.
         "{runs_taken}": ", ".join(f"{column} = d.{column}" for column in columns if column != "key"),
         # The first column of a request is its key.
         "{requests_taken}": ", ".join(f"{column} = excluded.{column}" for column in REQUEST_COLUMNS[1:]),

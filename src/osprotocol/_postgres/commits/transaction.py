@@ -1,14 +1,21 @@
 """The transaction in which a batch of operations is decided and written to PostgreSQL.
 
-The base class `Transaction` decides commands and collects their changes in memory, and this subclass does the reads and
-writes. Most reads take no locks: if another process changes a run first, the new event numbers conflict, and `store.py`
-runs the batch again in a new transaction. Most of the code here saves round trips, in three ways. Writes are deferred
-until the next read or the commit. Reads are discovered by dry runs and fetched together. And a read whose result is
-almost certain is replaced by an assumption, which a guard query in the commit statement verifies.
+An *operation* is here a unit of work of the writer (`_store/operations.py`). The base class `Transaction` decides
+commands and collects their changes in memory, and this subclass does the reads and writes. Most reads take no locks: if
+another process changes a run first, the new event numbers conflict, and `store.py` runs the batch again in a new
+transaction.
 
-A *dry run* executes operations without the server, only to see what they read (`dry_run.py`). A *wait* is a read that
-missed the `ReadCache` and took a round trip. A *prediction* is the guessed state of a run that another process has just
-started (`_postgres/new_runs.py`); claiming it unread is one of the two assumptions, and `rare_keys` is the other.
+Most of the code saves round trips, in three ways:
+
+1. Writes are deferred until the next read or the commit.
+2. After a *wait*, a read that missed the `ReadCache`, the remaining operations get *dry runs* (`dry_run.py`). Those
+   execute without the server, only to see what they read, and the reads are then fetched together. Operations of one
+   *sequence* depend on each other and keep their order; different sequences may be reordered.
+3. A read whose result is almost certain is replaced by an *assumption*, which a *guard* query in the commit statement
+   verifies. `rare_keys` assumes that a query finds nothing. `assume_ready` accepts a *prediction*, the guessed state of
+   a run that another process has just started (`_postgres/new_runs.py`).
+
+The queries ``hold_run`` and ``hold_runs`` lock rows; a *held* run is here a run whose row is locked.
 """
 
 from __future__ import annotations
@@ -180,13 +187,15 @@ class PostgresTransaction(Transaction):
         pending, passes = operations, 1
         while pending := self._run_pass(pending, may_postpone=passes < _MAX_PASSES):
             passes += 1
+        # Some operations have only returned an item of work, so that one call handles the items of them all.
         run_grouped(self, operations)
 
     def _run_pass(self, operations: list[Operation], *, may_postpone: bool) -> list[Operation]:
-        """Run operations, and read ahead for the remaining ones when one has to wait for the server.
+        """Run operations, and read ahead for the remaining ones when an operation has to wait for the server.
 
-        Returns the operations that are postponed to the next pass. Each of those reads what an earlier operation of its
-        sequence writes in this pass, or follows one that does. In the next pass, their reads can be fetched together.
+        Returns the operations that are postponed to the next pass. For example, A1, A2, B1 and B2 are in the sequences
+        A and B, and each second operation reads what the first writes. Those reads cannot be fetched ahead. If the dry
+        runs find that, A2 and B2 are postponed, and the next pass can read ahead for them.
         """
         reads = self._reads
         waits = 0
@@ -242,13 +251,15 @@ class PostgresTransaction(Transaction):
     def _read_ahead(self, functions: list[_PendingFunction]) -> set[object]:
         """Do dry runs of functions, take the locks and fetch the reads that they ask for, and repeat if that helps.
 
-        Returns the functions that cannot continue until the earlier ones of their sequence have really written.
+        A dry run has ``ended``, has stopped at an ``unfetched`` read, or is ``blocked`` by something that only a real
+        execution can do. Returns the functions that are blocked behind an earlier function of their sequence.
         """
         needs, dependent = dict[Need, None](), set[object]()
         for _ in range(_MAX_DRY_RUNS):
             # A single function has nothing to share its round trips with.
             if len(functions) < 2:
                 break
+            # The dry run gets the states of runs from `self.get`, and rows only from the cache.
             dry_run = DryRun(self, self._reads.get, self.now)
             dry_run.replies_since = self.replies_since
             outcomes_by_sequence = defaultdict[object, set[DryRunOutcome]](set)
@@ -311,6 +322,7 @@ class PostgresTransaction(Transaction):
         )
         states = with_requests(connection, runs.rows)
         self._loaded_by_key |= states
+        # Nothing is written. Loading a run makes earlier cached reads about it stale, as a write does.
         self._reads.record_write(LOAD_RUN, [(key,) for key in states])
         self._locked_ready_keys += states
         self._journals |= {key: [] for key, state in states.items() if state.chapter_length <= SHORT_JOURNAL_EVENTS}
@@ -340,6 +352,7 @@ class PostgresTransaction(Transaction):
         """Return the keys that a query finds, or assume without a round trip that it finds none, as is usual.
 
         The query then becomes the guard of the commit statement. If it does find rows, the batch is decided again.
+        `_store/messages.py` uses this to ask which of the runs that end have messages.
         """
         # A wrong assumption is likely after recent keys, and it is costly if the transaction has done other work on the
         # server, such as a search for ready runs.
@@ -390,6 +403,7 @@ class PostgresTransaction(Transaction):
         """Replace the predicted run's placeholders with the row of ``identity_of_run``, once its claim is committed."""
         if not rows:
             raise StaleStateError()  # The run was deleted after the claim.
+        # The predicted run is the only changed run. Its "identity" is the columns that could not be predicted.
         [(key, run)] = self._dirty_by_key.items()
         identity, journal = read_identity(key, rows[0])
         run.before = self._loaded_by_key[key] = self._loaded_by_key[key].replace(**identity)
@@ -402,6 +416,11 @@ class PostgresTransaction(Transaction):
         return self._loaded_by_key[self._locked_ready_keys[-1]] if self._locked_ready_keys else None
 
     def _stored_journal(self, key: int, first: int) -> list[Event]:
+        """Return a run's stored events, from the search for ready runs if that has read them already.
+
+        Raises:
+            StaleStateError: the journal has events that the transaction's state of the run lacks.
+        """
         events = self._journals.get(key)
         if events is None:
             events = super()._stored_journal(key, first)
@@ -501,6 +520,7 @@ class PostgresTransaction(Transaction):
         last_number = dict(self.rows("latest_events", bigint_array([_TOMBSTONE_KEY]))).get(_TOMBSTONE_KEY, 0)
         event = Event(max(self.now, last_number + 1), self.now, "runs.deleted", value=encode({"runs": removed}))
         sequence = f'"{self._schema}".journal_ids'
+        # Delete the tombstones with numbers from 0 up to the instant one day ago.
         self.execute("forget_events", _TOMBSTONE_KEY, 0, self.now - _TOMBSTONE_KEPT_US)
         self.execute(
             "leave_tombstone",
@@ -583,6 +603,7 @@ class PostgresTransaction(Transaction):
         for key in self._locked_ready_keys:
             if key not in self._dirty_by_key:
                 payload.add_ready_run(self._loaded_by_key[key])
+        # The same goes for the rows that ``hold_runs`` has locked.
         for ready_at, due_at in self._held_times:
             payload.add_locked_run(ready_at, due_at)
         payload.add_timer(self.step_limit_due_at)

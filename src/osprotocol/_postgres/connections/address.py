@@ -1,9 +1,11 @@
 """Parses a ``postgresql://`` URL into a connection string for libpq, a schema, and a form that is safe to display.
 
-Users often pass the URL that their application already has, so the spellings of SQLAlchemy, asyncpg and pg8000 are
-accepted too, as are passwords that are not escaped. The parameters ``schema`` and ``listen`` are osprotocol's own. Much
-of this module keeps passwords out of error messages: libpq quotes whatever it cannot parse, so it gets a URL that is
-rebuilt from the validated parts, and our own errors never quote the URL.
+The entry point is `parse_address`. Users often pass the URL that their application already has, so the spellings of
+SQLAlchemy, asyncpg and pg8000 are accepted too, as are passwords that are not escaped. The parameters ``schema`` and
+``listen`` are osprotocol's own.
+
+Much of this module keeps passwords out of error messages. libpq quotes whatever it cannot parse, so it gets a URL that
+is rebuilt from the validated parts, and our own errors never quote the URL.
 """
 
 from __future__ import annotations
@@ -21,6 +23,7 @@ from osprotocol.errors import InvalidOptionError
 ESCAPING_ADVICE: Final = "in a password, write @ as %40, / as %2F, ? as %3F, & as %26 and % as %25"
 """The advice in errors about a URL whose password may contain special characters."""
 _SCHEMA: Final = re.compile(r"[a-z_][a-z0-9_]{0,49}")
+"""Matches a name of a database schema that needs no escaping, so that it can be written into SQL."""
 _SCHEME: Final = re.compile(r"(\w+?)(?:\+\w+)?://")
 """Matches the scheme, with SQLAlchemy's optional driver name as in ``postgresql+asyncpg://``."""
 _HOST: Final = r"(?:\[[\w:.%]+\]|[\w.%-]*)(?::[0-9]{0,5})?"
@@ -133,9 +136,11 @@ def _split_credentials(after_scheme: str) -> tuple[str | None, re.Match[str]]:
     """Split a URL without its scheme into ``USER:PASSWORD`` (or None) and the `_LOCATION` match of the rest.
 
     The password need not be escaped. The query string is taken to begin at the first known parameter, and the
-    credentials to end at the last ``@`` before that. So ``me:p@ss?x@host/db?schema=a`` has the password ``p@ss?x``. An
-    ``@`` in what looks like the name of the database is left there, and `parse_address` marks such an address as
-    ambiguous.
+    credentials to end at the last ``@`` before that, with one exception:
+
+    - ``me:p@ss?x@host/db?schema=a`` has the password ``p@ss?x``.
+    - ``me:pw@host/my@db`` is the exception: its database is ``my@db``, and `parse_address` marks it as ambiguous.
+    - ``host/db?unknown=a@b`` is rejected.
     """
     before_query = after_scheme[: _query_start(after_scheme)]
     # For libpq, the first "@" ends the password, and a later one is part of the database's name.
@@ -180,6 +185,7 @@ def _parse_parameters(query: str) -> dict[str, str]:
     """Parse a query string, and return its parameters under libpq's names, without those of other drivers."""
     parameters: dict[str, str] = {}
     hosts: list[str] = []
+    # Becomes True after the first parameter that may hold a password.
     follows_secret = False
     for pair in query.split("&") if query else ():
         key, equals_sign, value = (_decoded(part.replace("+", " ")) for part in pair.partition("="))

@@ -1,9 +1,14 @@
 """One connection to the PostgreSQL server, and the translation of psycopg's errors into osprotocol's.
 
-`Connection` wraps a psycopg connection, and sends statements through a `Pipeline` so that several share a round trip.
-It behaves the same on a direct connection and behind a pooler such as PgBouncer, which may run each transaction in a
-different server session. A named query is one from the ``sql`` folders, which `Queries` translates for the schema. The
-methods raise psycopg's errors, which callers convert with `translating_errors` or `translate_error`.
+`Connection` wraps a psycopg connection, and sends statements through a `Pipeline` (`pipeline.py`) so that several share
+a round trip. It behaves the same on a *direct* connection and behind a *pooler* such as PgBouncer, which may run each
+transaction in a different server session.
+
+In a typical transaction, `begin` and `defer` only queue their statements, which are then *deferred*. The next `rows` or
+`execute` sends them ahead of its own, and `commit` or `end` finishes. All of these go through `_exchange`. `execute`
+takes plain SQL, and `rows` a *named query* from the ``sql`` folders, which `Queries` translates for the schema.
+
+The methods raise psycopg's errors, which callers convert with `translating_errors` or `translate_error`.
 """
 
 from __future__ import annotations
@@ -143,6 +148,7 @@ class Connection:
         self.waiting_since = inf
         self.is_pooled = True  # This is the safe assumption until the server has been queried.
         self._queries = queries
+        # What follows BEGIN ISOLATION LEVEL in an ordinary transaction.
         self._mode = "READ COMMITTED"
         # The deferred statements, which may include BEGIN. They are sent ahead of the next statement.
         self._deferred: list[DumpedStatement] = []
@@ -208,6 +214,8 @@ class Connection:
             self.execute(set_config(REQUIRED_SETTINGS | TRANSACTION_DEFAULTS, is_local=False))
             self._pipeline.prepares = True
             return
+        # On the same server the CASE yields NULL, which is harmless. On another, it names a setting that does not
+        # exist.
         self._server_check = (
             f", pg_catalog.current_setting(CASE WHEN {_SERVER_START_TIME} <> '{server}' "
             f"THEN '{_SERVER_CHANGED_SETTING}' END)"
@@ -264,6 +272,7 @@ class Connection:
         dumped = [self._pipeline.dump(statement) for statement in statements]
         deferred, self._deferred = self._deferred, []
         self._deferred_bytes = 0
+        # A plan that was cached for a small table may be slow on a large one, so now and then a check goes along.
         checks_growth = self.replans and self._waited_s >= _GROWTH_CHECK_S and not self.in_transaction
         if checks_growth:
             deferred.append(self._pipeline.dump(self.statement("replan_if_grown", self._table_sizes)))
@@ -299,6 +308,8 @@ class Connection:
             while True:
                 self._warning_sources.clear()
                 with contextlib.suppress(*CANCEL_ERRORS):
+                    # The query locks a row if there is a standby. That counts as a write, so its commit waits for the
+                    # standby.
                     has_standby = bool(self.rows("wait_for_standby"))
                     if _STANDBY_WAIT not in self._warning_sources:
                         return has_standby
@@ -315,6 +326,7 @@ class Connection:
         """Execute statements in a transaction of their own with additional settings, all in one round trip."""
         self._deferred = self._begin_statements(self._mode, settings)
         try:
+            # The result of COMMIT is dropped.
             return self._exchange([*statements, _COMMIT])[:-1]
         except Exception:
             with contextlib.suppress(psycopg.OperationalError):  # the next statement notices a lost connection
@@ -329,6 +341,7 @@ class Connection:
         Either statement may be None. Returns the result of `statement`, and whether `after_commit` succeeded. If that
         one fails, the commit stands and no error is raised.
         """
+        # A lone statement is a transaction of its own, and needs no BEGIN and COMMIT.
         if statement is not None and after_commit is None and not self.in_transaction:
             return self.execute(*statement), False
         if statement is None and after_commit is None:
@@ -400,6 +413,7 @@ class Connection:
         with self.session.cursor().copy(copy_sql) as copy:
             for row in rows:
                 copy.write_row(
+                    # PostgreSQL cannot store a NUL character in text.
                     [value.replace("\0", NUL_REPLACEMENT) if isinstance(value, str) else value for value in row]
                 )
 
@@ -420,6 +434,8 @@ class Connection:
 
     def begin_long(self, *, is_snapshot: bool = False) -> None:
         """Begin a transaction with all timeouts turned off, for work such as a migration or a backup.
+
+        Unlike with `begin`, no transaction may be open: any deferred statements are replaced.
 
         Args:
             is_snapshot: whether the transaction is read-only, and sees one snapshot of the database throughout.
@@ -504,6 +520,7 @@ def _connect(address: Address, url: str) -> psycopg.Connection[Any]:
         conninfo = make_conninfo(**(_DEFAULT_PARAMETERS | parameters | {"client_encoding": "utf8"}))
         return _open_session(conninfo)
     except psycopg.Error as error:
+        # What was parsed as host and database may be part of the password, so libpq's message must not be shown.
         if address.is_ambiguous:
             raise StoreError(
                 address.display_url, f"cannot connect, and the URL has an '@' after a '/'; {ESCAPING_ADVICE}"

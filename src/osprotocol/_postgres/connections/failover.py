@@ -1,9 +1,16 @@
 """Keeps a store working through a restart or failover of the PostgreSQL server.
 
-While a standby takes over, new connections fail for a while, so they are retried. Connections to the former primary may
-hang without an error, so a background thread aborts them once another server has taken over. A server is "behind" if it
-lacks commits that this process has seen. Such a server may be an outdated primary, so it is rejected at first. If no
-better one appears, it is accepted and those commits count as lost.
+`PostgresStore` gets its first connection from `open_first_connection`, and passes that and all later ones through
+`Failover.register`. A server is identified by its start time (`Connection.server`), so a restart counts as a new
+server. There are three dangers:
+
+- While a standby takes over, new connections fail for a while. `reconnect` retries.
+- Connections to the former primary may hang without an error. They are aborted once another server has taken over, by
+  `register` or by a background thread.
+- A server may be *behind*: it lacks commits that this process has seen. It may be an outdated primary, so it is
+  rejected at first. If no better one appears, it is accepted and those commits count as lost.
+
+The two callbacks that detect and handle lost commits are methods of `Follower` (`_postgres/changes/follower.py`).
 """
 
 from __future__ import annotations
@@ -46,6 +53,7 @@ def open_first_connection(connect: Callable[[], Connection], set_up: Callable[[C
             with connection.setting_up():
                 set_up(connection)
         except EngineError as error:
+            # `setting_up` gives the error this cause if the server had responded before the connection was lost.
             was_lost = isinstance(error.__cause__, CutError)
             if was_lost and deadline is None:
                 deadline = monotonic_s() + _RETRY_WINDOW_S
@@ -114,7 +122,7 @@ class Failover:
         return connection
 
     def _check_current(self, connection: Connection) -> bool:
-        """Return whether a connection's server has the newest commits that this process has seen.
+        """Return True if a connection's server is not behind, and False if it is behind but is accepted by now.
 
         Raises:
             StoreError: the server is behind, and `_REJECT_BEHIND_S` has not passed yet. The connection is then closed.
@@ -161,6 +169,7 @@ class Failover:
         while not self._closed.wait(_CHECK_EVERY_S):
             with errors.guard("cannot check for a failover"):
                 now = monotonic_s()
+                # `waiting_since` is infinite for a connection that awaits no response.
                 hanging = [
                     connection for connection in self._connections if now - connection.waiting_since > _HANGING_AFTER_S
                 ]

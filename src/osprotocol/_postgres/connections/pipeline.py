@@ -1,8 +1,12 @@
 """Sends several SQL statements and reads their results in one round trip, with libpq's pipeline mode.
 
 psycopg has a pipeline mode too, but it takes further round trips to begin and end, and several times the CPU time. So
-this module drives libpq directly, and uses psycopg only to convert arguments and rows. It also prepares a statement the
-second time that it is sent. Only `Connection` uses a `Pipeline`.
+this module drives libpq directly, and uses psycopg only to convert arguments and rows. `Connection`, the only user,
+converts each statement with `dump` and passes them all to `exchange`.
+
+`exchange` queues the statements and then a *sync point*, at which the server commits unless a ``BEGIN`` is open. The
+server sends one *response* for each statement, and one more if the statement is also being prepared, which happens the
+second time that it is sent. Only the former become *results*.
 """
 
 from __future__ import annotations
@@ -83,8 +87,9 @@ class Pipeline:
             # the rollback must finish first.
             if not self.prepares:
                 self._finish_rollback()
-            expected = [entry for statement in statements for entry in self._send(*statement)]
+            expected_responses = [entry for statement in statements for entry in self._send(*statement)]
             pgconn.pipeline_sync()
+            # On a direct connection, the rollback's response is read only now, which saves waiting for it.
             self._finish_rollback()
             responses = self._receive()
             pgconn.exit_pipeline_mode()
@@ -94,17 +99,17 @@ class Pipeline:
             raise
         results: list[StatementResult] = []
         # `prepared_key` is None for a statement's result, and otherwise names the statement that was prepared.
-        for index, (prepared_key, response) in enumerate(zip(expected, responses, strict=False)):
+        for index, (prepared_key, response) in enumerate(zip(expected_responses, responses, strict=False)):
             if response.status not in (_TUPLES_OK, _COMMAND_OK):
                 # The server has skipped the remaining statements, so those that were to be prepared are not.
-                for key in expected[index:]:
+                for key in expected_responses[index:]:
                     if key is not None:
                         self._prepared_names[key] = None
                 return results, errors.error_from_result(response)
             if prepared_key is None:
                 results.append(self._load_result(response))
         # An extra response is the error of the implicit commit, which counts as a failure of the last statement.
-        if len(responses) > len(expected):
+        if len(responses) > len(expected_responses):
             return results[:-1], errors.error_from_result(responses[-1])
         return results, None
 
@@ -123,6 +128,7 @@ class Pipeline:
 
     def dump(self, statement: SqlStatement) -> DumpedStatement:
         """Convert the arguments of a statement to bytes, so that it can be passed to `exchange`."""
+        # There is nothing to convert. The empty tuple leaves the types to the casts in the SQL.
         if isinstance(statement.arguments, BinaryArguments) or not statement.arguments:
             return (statement.sql, ()), statement.arguments, [1] * len(statement.arguments)
         converter = self._converter
@@ -170,6 +176,7 @@ class Pipeline:
                     if not poller.poll(self.timeout_ms):
                         raise psycopg.OperationalError("the server does not answer")
                     pgconn.consume_input()
+                # libpq returns None between the responses of two statements.
                 response = pgconn.get_result()
                 if response is not None and response.status == _PIPELINE_SYNC:
                     return responses

@@ -1,12 +1,12 @@
 """Runs the engine's read-only queries on a PostgreSQL connection of their own.
 
-`PostgresReader` implements `Reader`. Outside a `snapshot` block, each query sees the latest commits. Inside one, the
-queries share a ``REPEATABLE READ`` transaction, and their rows can be fetched ahead and cached. A read is described by
-a `Need`, which is the name of a query with its arguments. The connection is opened on demand, and the store closes it
-when it is idle.
+`PostgresReader` implements `Reader` (`_store/reader.py`), which describes the overridden methods. Outside a `snapshot`
+block, each query sees the latest commits. Inside one, the queries share a ``REPEATABLE READ`` transaction, and their
+rows can be fetched ahead and cached. The connection is opened on demand, and the store closes it when it is idle.
 
-`Reader` in `_store/reader.py` describes the overridden methods, and owns `is_shared`: while that is set, several reads
-are collected for one round trip, and a query raises `Unfetched` instead of being sent.
+A `Need` is the name of a query with its arguments. The *watermark* (`watermark.py`) is the event id below which no open
+transaction can still commit an event. `Reader.read_together` sets `is_shared` while it collects several reads for one
+round trip. A query then raises `Unfetched` with its needs instead of being sent, or without any if it cannot join.
 """
 
 from __future__ import annotations
@@ -79,6 +79,7 @@ class PostgresReader(Reader):
         """Return the connection, opening one if there is none or it was lost."""
         if self._connection is None or self._connection.is_lost:
             self._connection = self._connect()
+            # Discard cached plans when tables grow. Behind a pooler, no plans are cached.
             self._connection.replans = not self._connection.is_pooled
             self.server = self._connection.server
         return self._connection
@@ -91,6 +92,7 @@ class PostgresReader(Reader):
         return connection
 
     def require_durable(self) -> None:
+        """Make the end of the `snapshot` block wait until the synchronous standby has what the block has read."""
         assert self._in_snapshot, "the event loop must not wait for a standby"
         self.needs_standby_wait = True
 
@@ -124,6 +126,8 @@ class PostgresReader(Reader):
     def _query(self, needs: list[Need]) -> list[list[tuple[Any, ...]]]:
         """Return the rows of each query. Those in `_WATERMARK_QUERIES` get the watermark as their last argument."""
         if any(query in _WATERMARK_QUERIES for query, _ in needs):
+            # The watermark is read once in a snapshot block, and for each query outside one, where `_has_read` is
+            # False.
             if self._snapshot_watermark is None or not self._has_read:
                 # Only a snapshot that is taken after the watermark was read is sure to have all events up to it.
                 self._ensure_connected().end_snapshot()
