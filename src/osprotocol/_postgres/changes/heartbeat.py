@@ -172,7 +172,10 @@ class Heartbeat:
         with self._lock:
             self._observe(workers)
             self._final_count_by_worker = {
-                worker: count for worker, count in self._final_count_by_worker.items() if worker not in leaving
+                # A worker that has left during the query stays, for the next heartbeat.
+                worker: count
+                for worker, count in self._final_count_by_worker.items()
+                if worker not in leaving
             }
             if updated_count == len(own_workers):
                 # Not the current time, because the process may have been frozen since the query.

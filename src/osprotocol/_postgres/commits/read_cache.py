@@ -49,7 +49,8 @@ _ALL, _NONE = _Stale.ALL, _Stale.NONE
 _TOPIC_QUERIES = ("sent_message", "next_message", "count_unread", "oldest_message", "runs_of_key", "taken_at")
 """Queries that read messages, and whose results do not change when a message gets its answer."""
 _INVALIDATION_RULES: Final[dict[str, dict[str, _Rule]]] = {
-    # The last two reads are only hints, for which a result from before this transaction's messages is good enough.
+    # Arguments 2 and 3 of the write are the key under which the message was sent, and its topic. The last two reads are
+    # only hints, for which a result from before this transaction's messages is good enough.
     "add_message": {
         "sent_message": _SameArgument(2),
         "sent_call": _SameArgument(2),
@@ -58,6 +59,7 @@ _INVALIDATION_RULES: Final[dict[str, dict[str, _Rule]]] = {
         "oldest_message": _NONE,
         "runs_of_key": _NONE,
     },
+    # Argument 1 is the topic.
     "answer_message": {"sent_call": _SameArgument(1), **dict.fromkeys(_TOPIC_QUERIES, _NONE)},
     **dict.fromkeys(
         ("take_message", "return_messages", "settle_messages"),
@@ -80,6 +82,7 @@ _INVALIDATION_RULES: Final[dict[str, dict[str, _Rule]]] = {
     },
     "add_value": {"find_value": _SameArgument(0)},
     "delete_use": {"uses_of": _SameArgument(0)},
+    # Argument 1 is the idempotency key.
     "put_joined_key": {"load_run_by_key": _SameArgument(1), "find_joined_key": _SameArgument(1)},
     **{name: {"find_schedule": _SameArgument(0)} for name in ("put_schedule", "delete_schedule")},
 }
