@@ -218,7 +218,7 @@ def with_edit(request: RequestState, value: str) -> RequestState:
         revision=request.revision + 1,
         responses="[]",
         auto_approve=False,
-        # Remove the notice about why an earlier answer was rejected.
+        # Remove the notice about why the request was asked again.
         message=with_problem(request.message, None),
     )
 

@@ -49,8 +49,8 @@ _ALL, _NONE = _Stale.ALL, _Stale.NONE
 _TOPIC_QUERIES = ("sent_message", "next_message", "count_unread", "oldest_message", "runs_of_key", "taken_at")
 """Queries that read messages, and whose results do not change when a message gets its answer."""
 _INVALIDATION_RULES: Final[dict[str, dict[str, _Rule]]] = {
-    # Arguments 2 and 3 of the write are the key under which the message was sent, and its topic. The last two reads are
-    # only hints, for which a result from before this transaction's messages is good enough.
+    # Argument 2 of the write is derived from the message's id, and argument 3 is its topic. The last two reads are only
+    # hints, for which a result from before this transaction's messages is good enough.
     "add_message": {
         "sent_message": _SameArgument(2),
         "sent_call": _SameArgument(2),
