@@ -207,6 +207,7 @@ class _OrmThread(Executor):
         return thread
 
     def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+        """Queue a call of `sync_to_async` for the ORM's thread, and count its step among the `_users`."""
         user = _orm_user.get(None)
         if user is None:
             return self._executor.submit(fn, *args, **kwargs)
@@ -293,6 +294,7 @@ class _IdlePoolCloser:
         self._timer.start()
 
     def _close_if_idle(self) -> None:
+        """In the timer's thread, close the pools if they were unused for the whole interval, or else wait again."""
         with self._lock:
             if self._hold_count or self._was_used:
                 self._start_idle_timer()

@@ -262,9 +262,9 @@ class Scheduler:
         wait.is_queued = True
 
     def pace(self, actions: Iterable[Callable[[], object]]) -> None:
-        """Call actions that resume branches in later loop iterations, after the actions that are already queued.
+        """Call actions that resume or start branches in batches, to keep the event loop responsive.
 
-        No outcome is delivered until the last action has been called.
+        They run in later loop iterations, after those already queued. No outcome is delivered until the last has run.
         """
         if self.pacer is None:
             self.runnable += 1

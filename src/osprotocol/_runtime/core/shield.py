@@ -129,7 +129,7 @@ def _stacks_of(branch: Branch) -> list[list[FrameType]]:
 
 
 def _interrupted_in(branch: Branch, stack: list[FrameType]) -> str | None:
-    """Describe the outermost cleanup in a stack that a cancel would interrupt; None if there is none."""
+    """Describe the outermost cleanup or `except` block in a stack that a cancel would interrupt, or return None."""
     has_effect = branch.operation in _OPERATIONS_WITH_EFFECTS and not branch.is_in_foreign_await
     operation = branch.operation
     if branch.step is not None:

@@ -89,7 +89,7 @@ class WriteBuffer:
         is_broken: the store has failed on a write, so every later write is rejected.
         retrying: the last failure among the steps that are retrying; empty if no step is. Records carry it to the run's
             state.
-        deferred: the writes that wait until the replay has caught up, by the key given to `defer`; None if there are none.
+        deferred: the writes that wait until the replay has caught up, by the key given to `defer`; or None.
     """
 
     retrying: tuple[c.FailedTry, ...] = ()
@@ -217,7 +217,10 @@ class WriteBuffer:
         return self._last_number
 
     def set_starting(self, branch: Branch, started: c.Entry | None) -> None:
-        """Note the queued start record of a branch's at-most-once step, or with None that the step is beginning."""
+        """Note the queued start record of a branch's at-most-once step, or with None that its function begins.
+
+        Such a step commits that record first. Until its function begins, `withdraw_starts` can take the record back.
+        """
         if started is None:
             self._start_record_by_branch.pop(branch, None)
         else:

@@ -1,17 +1,28 @@
 """Runs the code of a `ctx.host`, such as an agent framework, which creates its own asyncio tasks.
 
 The runtime normally drives every coroutine of a workflow itself, and counts operations to get their positions. It can
-do neither for *hosted* tasks, which run in any order. So each operation that such a task awaits runs in a branch of its
-own, at a position that `numbering.py` derives from the call, and the task waits on a future for the outcome.
+do neither for *hosted* tasks, which run in any order. So:
 
-An operation is *withdrawn* if its caller stops waiting for it, as after an ``asyncio.timeout``. The runtime then stops
-it.
+1. `Hosted.execute` starts *the code*, the coroutine passed to `ctx.host`, in a plain task. The *calling branch*, which
+   has called `ctx.host`, waits in `_wait_for_end`.
+2. When a hosted task awaits an operation, `ContextOperation` calls `perform`. The operation runs in a branch of its own
+   (`_execute_operation`), at a position that `numbering.py` derives from the call. The task waits on a future.
+3. `execute` returns once the code and all its operations have ended.
 
-The runtime also cannot see whether hosted tasks are about to call something, which it must know before it parks the run
-or reports a record as unclaimed. So it guesses: the code is *idle* if it waits for an operation, and has called none
-for a short time and several iterations of the event loop. For example, a task may be in ``asyncio.sleep(5)`` while
-another waits for an approval. The code then counts as idle, and the run may be parked before the sleep ends. In a
-replay, where a wrong guess would report a mismatch, such a task gets up to `_REPLAY_TIMEOUT_S`.
+Four things end work early:
+
+    term        what has happened                                     what follows
+    withdrawn   a task no longer waits for its operation, as after    `_withdraw` ends that operation
+                an ``asyncio.timeout``
+    stopped     a sibling of the calling branch has failed or won     `stop` cancels the code's task
+    cancelled   the run's cancel has reached the calling branch       `_cancel` cancels the code's task
+    unwound     the run leaves this worker                            `_cancel_and_wait` cancels it repeatedly
+
+The runtime cannot see whether hosted tasks are about to call something, which it must know before it parks the run or
+reports a record as unclaimed. So it guesses: the code is *idle* if it waits for an operation, and has called none for a
+short time and several iterations of the event loop. For example, a task may be in ``asyncio.sleep(5)`` while another
+waits for an approval. The code then counts as idle, and the run may be parked before the sleep ends. In a replay, where
+a wrong guess would report a mismatch, such a task gets up to `_REPLAY_TIMEOUT_S`.
 """
 
 from __future__ import annotations
@@ -102,8 +113,8 @@ class _StopCause(NamedTuple):
 class Hosted:
     """One call of `ctx.host`: the code's tasks, and the operations that they have called.
 
-    Each section of the class has one job: running the code to its end (`execute`), running an operation for one of its
-    tasks (`perform`), and telling the attempt when the code is idle (`note_activity`).
+
+    The interpreter knows this class only as the protocol `HostedCode` (`core/branches.py`).
 
     Attributes:
         attempt: the attempt whose code called `ctx.host`.
@@ -111,13 +122,14 @@ class Hosted:
         tasks: the code's asyncio tasks, except those inside steps.
         may_continue: whether replayed code may still call an operation without getting an outcome first.
         is_over: whether `ctx.host` has returned or raised. Tasks that outlive it can call no operation.
-        snapshots: the newest snapshot of each object that the code's steps share, by name.
-        _branch: the branch that called `ctx.host`.
+        snapshots: the newest snapshot of each object that the code's steps share, by name; for `shared_state.py`.
+        _branch: the calling branch.
         _task: the task that runs the code's coroutine.
         _swaps: the positions that `renumbering.py` has exchanged after an edit.
         _wait: what `_branch` waits on until something ends.
         _open_operations: the branch of each unfinished operation, with the group through which it can be stopped.
-        _withdrawn: the withdrawn operations that have not ended, each with the `Straggler` that later work waits for.
+        _withdrawn: the withdrawn operations that have not ended. Each has a `Straggler` (`core/cancellation.py`), which
+            keeps later work from beginning until it is removed.
         _withheld_outcomes: the futures of replayed operations that were withdrawn in an earlier pass. They get no
             result.
         _callers: the tasks that are waiting for an operation.
@@ -185,6 +197,7 @@ class Hosted:
         context = contextvars.copy_context()
         context.run(hosting.set, self)
         context.run(lineage.set, self.numbering.root)
+        # A subject that was declared for this `ctx.host` itself must not apply to the operations inside it.
         context.run(subject_of_next.set, None)
         self._task = task = start_task(coroutine, context=context)
         task.add_done_callback(self._wake)
@@ -211,7 +224,9 @@ class Hosted:
             self._mark_idle()
             self._cancel_idle_check()
             if self.attempt.caller.generated_values is not None:
+                # The code after `ctx.host` may use the UUIDs and random numbers that were generated inside it.
                 self.attempt.caller.generated_values.join(self._position)
+        # A stop overrides whatever the code has returned or raised. `stop` has its two forms.
         if self._stop_cause is not None or isinstance(signal, BranchStopped):
             raise BranchStopped from (None if task.cancelled() else task.exception())
         # The cancel came after the code had ended, so the caller of `ctx.host` gets it.
@@ -244,13 +259,14 @@ class Hosted:
                 await self._cancel_and_wait(task)
                 raise
             except (asyncio.CancelledError, BranchStopped) as raised:
+                # `is_delivered` tells the run's cancel from others, such as that of an ``asyncio.timeout``.
                 if isinstance(raised, asyncio.CancelledError) and attempt.cancellation.is_delivered:
                     self._cancel_withdrawn()
                 signal = raised
                 self._cancel(str(raised))
 
     def _watch_unwinding_tasks(self) -> bool:
-        """Arrange to be woken by the tasks that the run's cancel is still unwinding, and return whether there are any.
+        """Arrange to be woken by the tasks that still clean up after the run's cancel. Return whether any do.
 
         The main task may end first, because `asyncio.gather` raises as soon as one of its tasks does.
         """
@@ -259,6 +275,7 @@ class Hosted:
             return False
         cancelled = (task for task in self.tasks if task.cancelling() and task not in attempt.scheduler.branches)
         unwinding = [task for task in cancelled if any(application_frames(task))]
+        # Old releases only: `lets_others_clean_up` is false for a cancel that a release up to 0.4.0 has recorded.
         if not unwinding or not attempt.cancellation.lets_others_clean_up():
             return False
         for task in unwinding:
@@ -314,6 +331,7 @@ class Hosted:
             self.attempt.cancellation.begin_cleanup(branch)
             self._cancel("its branch was stopped")
         elif self._wait is not None:
+            # Old releases only: a stop that a release up to 0.2.0 has recorded allows no cleanup.
             self.attempt.scheduler.throw(self._wait, BranchStopped())
 
     def _cancel(self, reason: str) -> None:
@@ -325,6 +343,7 @@ class Hosted:
             self.note_activity()
             self.attempt.barrier.let_hosted_tasks_settle()
 
+        # `history.cancel.at` is None unless this pass replays a recorded cancel.
         is_new_cancel_of_run = self.attempt.cancellation.is_delivered and self.attempt.history.cancel.at is None
         if is_new_cancel_of_run:
             cancel()  # A new cancel of the run must not wait, because the code's steps may be running.
@@ -389,6 +408,7 @@ class Hosted:
                 # The caller has declared no subject, so it is not the framework but the code that reads its stream.
                 await self.wait_for_exposed()
             self._check_caller(call)
+            # `identical_call` supplies the label that tells this call from equal ones; None if no label must be stored.
             prefix, identical_call = self.numbering.prefix_of(name, arguments)
             prefix = self._swaps.prefix_for(prefix)
         except BaseException:
@@ -400,11 +420,12 @@ class Hosted:
         group = BranchGroup(position, 1, stops=True, is_race=True)
         # The task is created here, so that a step sees the context variables of its caller.
         branch = attempt.spawn(self._execute_operation(call, body, arguments, outcome), prefix, self._branch, group)
-        caller = self.numbering.caller
+        caller_lineage = self.numbering.caller
         # The records of this operation also store the labels of the task's earlier operations that have no record.
-        unstored_calls = tuple(caller.unstored_calls)
+        unstored_calls = tuple(caller_lineage.unstored_calls)
         branch.add_identical_calls(unstored_calls if identical_call is None else (*unstored_calls, identical_call))
         self._open_operations[branch] = group
+        # If the journal has an open operation here, the replay need no longer wait for the code to call it.
         attempt.cursor.claim(position)
         task = asyncio.current_task()
         self._callers.add(task)
@@ -416,13 +437,13 @@ class Hosted:
             # Only a step is sure to have stored those labels.
             if name == "ctx.step":
                 for stored_call in unstored_calls:
-                    if stored_call in caller.unstored_calls:
-                        caller.unstored_calls.remove(stored_call)
+                    if stored_call in caller_lineage.unstored_calls:
+                        caller_lineage.unstored_calls.remove(stored_call)
             return value
         except asyncio.CancelledError:
             if attempt.claim.is_over and task is not None and not task.cancelling():
-                # The task itself was not cancelled, so a framework would take this for an error of the code that it
-                # called.
+                # The run has left this worker, but the task itself was not cancelled. Cancel it, or a framework would
+                # take the `CancelledError` for an error of the code that it called.
                 task.cancel()
                 await asyncio.sleep(0)
             elif branch not in self._open_operations and is_request and not attempt.cancellation.is_delivered:
@@ -434,6 +455,7 @@ class Hosted:
             self._callers.discard(task)
             branch.set_calling_task(None)
             self._withheld_outcomes.discard(outcome)
+            # The operation outlasts its caller's wait.
             if branch in self._open_operations:
                 self._withdraw(branch, group)
             self.note_activity()
@@ -466,6 +488,7 @@ class Hosted:
         attempt = self.attempt
         branch = attempt.scheduler.current_branch()
         assert branch is not None
+        # The subject was for this operation, and not for those nested in it.
         subject_of_next.set(None)
         try:
             try:
@@ -504,7 +527,15 @@ class Hosted:
             self._wake()
 
     def _withdraw(self, branch: Branch, group: BranchGroup) -> None:
-        """Stop an operation that no task waits for. It is signalled only once, because its cleanup may take a while."""
+        """End an operation that no task waits for. It is signalled only once, because its cleanup may take a while.
+
+        The first case that applies decides how:
+
+        1. After the run's cancel, the operation gets that cancel.
+        2. If the chapter has ended or the calling branch is stopped, its group stops for the same cause.
+        3. An executing step is cancelled, and fails with `Withdrawn`.
+        4. Otherwise its group stops like a lost race, which withdraws a request or a child run.
+        """
         attempt = self.attempt
         if attempt.claim.is_over or branch in self._withdrawn or branch not in self._open_operations:
             return
@@ -523,12 +554,14 @@ class Hosted:
         elif branch.step is not None and not branch.is_stopped:
             branch.withdraw_step()
         else:
+            # Passing the branch saves a search for nested branches, which it has only if it waits on a `Join`.
             stop_group(attempt, group, None if type(branch.wait) is Join else branch)
 
     def branch_for(self, call: CallSite, *arguments: Any) -> Branch:
         """Return a branch that only supplies the position of an operation that returns at once, like `ctx.now()`."""
         self._check_caller(call)
         name, _, _ = call
+        # The branch has no group and no task.
         return Branch(self.numbering.prefix_of_value(name, arguments), self._branch, None)
 
     def renumber(self, missing: Recorded) -> bool:
@@ -572,6 +605,7 @@ class Hosted:
         self._active_at = monotonic_s()
         self.may_continue = True
         if self._end_busy is None:
+            # This keeps the run from being parked, but holds back no outcome.
             self._end_busy = self.attempt.scheduler.track_work(is_busy=True, for_outcome=False)
         if self._awaits_replay:
             self._cancel_idle_check()
@@ -590,32 +624,33 @@ class Hosted:
             self._idle_timer, self._awaits_replay = None, False
             self.attempt.local(IdleChecks).remove(self)
 
-    def _check_idle(self, activity_count: int, rounds: int) -> None:
+    def _check_idle(self, activity_count: int, iterations: int) -> None:
         """Mark the code as idle if nothing has happened for long enough, and otherwise schedule the next check.
 
         During a replay, the attempt stays busy, and only `may_continue` is updated.
 
         Args:
             activity_count: `_activity_count` when the quiet time began.
-            rounds: how many iterations of the event loop have passed since `_QUIET_S` ended. Time alone proves nothing,
+            iterations: how many iterations of the event loop have passed since `_QUIET_S` ended. Time alone proves nothing,
                 because a busy loop may not have run the code's tasks.
         """
         attempt = self.attempt
         self._cancel_idle_check()
         if attempt.claim.is_over or not self._open_operations or self._withheld_outcomes:
-            # The code is busy with something other than an operation. Its next activity schedules another check.
+            # The code waits for no operation, or for one that it has yet to withdraw, so it stays busy. Its next
+            # activity schedules another check.
             return
         if activity_count != self._activity_count:
             self._schedule_check(_QUIET_S, self._activity_count, rounds=0)
-        elif rounds < SETTLE_ITERATIONS:
-            self._schedule_check(0, activity_count, rounds + 1)
+        elif iterations < SETTLE_ITERATIONS:
+            self._schedule_check(0, activity_count, iterations + 1)
         elif attempt.cursor.is_caught_up:
             self._mark_idle()
             attempt.pump()
         else:
             self.may_continue = monotonic_s() - self._active_at < _REPLAY_TIMEOUT_S and not self._is_blocked()
             self._awaits_replay = True
-            self._schedule_check(_PAUSE_S, activity_count, rounds)
+            self._schedule_check(_PAUSE_S, activity_count, iterations)
             attempt.pump()
 
     def _mark_idle(self) -> None:
@@ -632,7 +667,8 @@ class Hosted:
         history, branches = self.attempt.history, self.attempt.scheduler.branches
         records = [history.recorded.get(branch.position) for branch in self._open_operations if branch.hosted is None]
         has_new_operation = None in records
-        # An operation without a recorded outcome may have been ended by an asyncio timer, which will fire again.
+        # An operation without a recorded outcome may have been ended by an asyncio timer, which will fire again. That
+        # is assumed of a request only if it was withdrawn, and of other operations only while no new one is waiting.
         for record in records:
             if record is not None and record.completed is None:
                 is_withdrawn = history.closing_outcome_of(record) == "cancelled"

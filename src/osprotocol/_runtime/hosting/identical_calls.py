@@ -12,6 +12,9 @@ Either clue may fail. A prompt may contain the time or be reworded, and in a poo
 item. For example, if task A asked about "x" and task B about "y", and in the replay B asks about "x", then B gets A's
 label.
 
+A *record* here is such an `IdenticalCall`, and a call *claims* it by taking its label. A task's *own* record is the one
+with its id and turn. In a retry, a record is either *kept*, so that the code must make its call again, or only reusable.
+
 A wrong label gives a task the outcome of another task's call. `MixedUpError` stops the run if a later call reveals
 that. A missed label leaves a record unclaimed, which is a mismatch in a replay, and repeats the call in a retry.
 """
@@ -37,8 +40,7 @@ class CallLabels:
 
     Args:
         recorded: what the journal has of these calls. A call that matches none gets the next unused number.
-        is_kept: returns whether a recorded call still has its position, so that the code must make it again. The others
-            are merely reusable in a retry.
+        is_kept: returns whether a record is kept, because its operation still has its position.
 
     Attributes:
         _unclaimed_by_label: the recorded calls that no call has claimed, by label, lowest number first.
@@ -47,10 +49,9 @@ class CallLabels:
         _by_task, _by_timeless_task, _by_creation_order: the recorded calls by (task id, turn), for each id of a task.
         _by_subject: the unclaimed calls by each of their `_subject_keys`, and then by label.
         _called_turns: the (task, turn) of each call in this pass so far.
-        _guessing_task_by_subject: for each record that was claimed despite another subject, the claiming task by the
-            record's subject.
-        _unmatched_task_by_subject: for each call that found no record with its subject, the calling task by that
-            subject.
+        _guessing_task_by_subject: the task that claimed a record although it asked about something else, by the
+            record's timeless subject. This and the next serve only `_check_for_mix_up`.
+        _unmatched_task_by_subject: the task that found no record with its subject, by that timeless subject.
         _next_label: the label for the next new call.
         _recorded_count: how many of these calls the earlier passes are known to have made.
         _unrecorded_count: how many of those left no record, and have not been made again yet. New calls make it
@@ -92,6 +93,7 @@ class CallLabels:
         in the earlier attempt. `label` is the one that the call has claimed.
         """
         in_same_place = self._by_creation_order.get((caller.creation_order, str(turn)), ())
+        # The call is new unless it has claimed a reusable record.
         is_new = label not in self._recorded_by_label or self._is_kept(self._recorded_by_label[label])
         return is_new and any(
             earlier.timeless != subject.timeless and not self._is_kept(earlier) for earlier in in_same_place
@@ -119,6 +121,7 @@ class CallLabels:
             MixedUpError: the call shows that tasks have got, or would get, each other's records.
         """
         match = self._find(caller, turn, subject) if self._unclaimed_by_label else None
+        # Without records, nothing can be mixed up.
         if self._by_task:
             self._check_for_mix_up(caller.task, subject, match)
             self._called_turns.add((caller.task, str(turn)))
@@ -150,24 +153,27 @@ class CallLabels:
 
         1. The task's own record for this turn, if it has the same subject. In the first turn, the time in it may
            differ.
-        2. Another record with exactly this subject, if the work seems to have moved to this task.
+        2. Another record with exactly this subject, if the work seems to have moved to this task (`_find_moved`).
         3. Likewise, a record whose subject differs only in dates and times.
         4. The task's own record after all, if only dates and times differ or if the code must replay it. In the second
            case, a deploy may have reworded the prompt. That is a guess, which `_check_for_mix_up` watches.
         """
         # What this task called in this turn before. It is the task's own record unless another call has claimed it.
-        previous = self._by_task.get((caller.task, str(turn))) or self._find_for_changed_task(caller, str(turn))
-        own = previous if previous is not None and previous.label in self._unclaimed_by_label else None
-        is_similar = own is not None and own.timeless == subject.timeless
+        record_of_turn = self._by_task.get((caller.task, str(turn))) or self._find_for_changed_task(caller, str(turn))
+        own_record = (
+            record_of_turn if record_of_turn is not None and record_of_turn.label in self._unclaimed_by_label else None
+        )
+        is_similar = own_record is not None and own_record.timeless == subject.timeless
 
-        if own is not None and is_similar:  # rule 1
-            is_first_turn_of_same_task = turn == 1 and own.task == caller.task
-            if own.exact == subject.exact or is_first_turn_of_same_task:
-                return own
+        if own_record is not None and is_similar:  # rule 1
+            is_first_turn_of_same_task = turn == 1 and own_record.task == caller.task
+            if own_record.exact == subject.exact or is_first_turn_of_same_task:
+                return own_record
+        # The call has no subject, so rules 2 and 3 cannot apply.
         if not subject.exact:
-            return own or self._find_without_clues()
+            return own_record or self._find_without_clues()
 
-        has_other_work = previous is not None and not is_similar
+        has_other_work = record_of_turn is not None and not is_similar
         moved = self._find_moved(caller, turn, subject.exact, has_other_work, is_distinctive=True)  # rule 2
         if moved is None and not is_similar:  # rule 3
             # A time of day changes by itself. A date alone may be what tells two calls apart, as in daily reports.
@@ -176,8 +182,8 @@ class CallLabels:
         if moved is not None:
             return moved
 
-        if own is not None and (is_similar or self._is_kept(own)):  # rule 4
-            return own
+        if own_record is not None and (is_similar or self._is_kept(own_record)):  # rule 4
+            return own_record
         return None
 
     def _find_without_clues(self) -> IdenticalCall | None:
@@ -204,6 +210,7 @@ class CallLabels:
         """
         may_have_left_no_record = turn == 1 and self._unrecorded_count > 0
         for candidate in self._by_subject.get(subject_key, {}).values():
+            # The candidate's own task has already made its call for that turn, and did not claim the candidate.
             was_passed_over = (candidate.task, candidate.turn) in self._called_turns
             if has_other_work or was_passed_over:
                 return candidate
@@ -246,9 +253,9 @@ class CallLabels:
             self._guessing_task_by_subject[match.timeless] = task
             digests.append(match.timeless)
         for digest in digests:
-            took_record = self._guessing_task_by_subject.get(digest)
-            missed_record = self._unmatched_task_by_subject.get(digest)
-            if took_record is not None and missed_record is not None and took_record != missed_record:
+            guessing_task = self._guessing_task_by_subject.get(digest)
+            unmatched_task = self._unmatched_task_by_subject.get(digest)
+            if guessing_task is not None and unmatched_task is not None and guessing_task != unmatched_task:
                 raise MixedUpError
 
 

@@ -5,6 +5,9 @@ give each its own answer. So a task gets ids that derive from its parent and fro
 here "a" and "b", or else from the order of its creation. asyncio reveals these only to a task factory, which
 `tracking_lineage` installs.
 
+For each new task, `_TaskFactory` asks `_is_user_task`. If so, `Lineage.child` computes the task's *lineage*, its ids,
+which the context variable `lineage` then holds. `numbering.py` reads it whenever the task calls an operation.
+
 Tasks that frameworks create get no ids, since their number may depend on what is replayed. They count as the task that
 encloses them. If a task is identified wrongly, `identical_calls.py` has only the subject of a call to go by, and
 concurrent tasks may get each other's outcomes. Journals store the ids, so the way to compute them must not change.
@@ -58,7 +61,7 @@ class Lineage:
         task: a digest of the task's arguments and those of its ancestors. Siblings with equal arguments are numbered.
         timeless_task: the same without dates and times, which may differ in the next pass.
         creation_order: a digest of the task's index among its siblings, and of the indexes of its ancestors.
-        count_by_call: how often the task has made each call.
+        count_by_call: how often the task has made each call. `numbering.py` maintains this and `unstored_calls`.
         unstored_calls: the `IdenticalCall` of each recent operation that has no record to store it, such as
             `ctx.uuid()`. The task's next step stores them. Each is a function, because it is completed when the record
             is written.
@@ -97,6 +100,7 @@ class Lineage:
         child.task = short_digest(f"{self.task} {exact} {counts[exact]}".encode())
         child.timeless_task = short_digest(f"{self.timeless_task}{timeless} {counts[timeless]}".encode())
         child.creation_order = short_digest(f"{self.creation_order}/{self._child_count}".encode())
+        # The parent may call no further step, so the child's next step stores these too.
         child.unstored_calls += self.unstored_calls
         self.created_task_ids.update((child.task, child.timeless_task))
         return child
@@ -137,11 +141,13 @@ class Lineage:
                 # None and empty values identify nothing, but 0 and False do.
                 if kind_of(value) not in LIVE_KINDS and (json_data or json_data == 0):
                     data.append(json_data)
+            # `live` lists what the reader has met that is not data: iterators, callables and other objects.
             for _, live in content.live:
                 if issubclass(type(live), Coroutine) and depth < _MAX_DEPTH:
                     data += self.arguments_of(live, depth + 1)
                 elif kind_of(live) == "object" and not self.scope.is_infrastructure(type(live).__module__):
-                    # Release 0.2.0 identified a task differently if it had an object of an installed package.
+                    # Old releases only: 0.2.0 identified a task differently if it had an object of an installed
+                    # package.
                     self.scope.note_incompatible_lineage(self.scope.is_library(type(live).__module__))
                     object_attributes += [
                         attribute for attribute in attributes_of(live).values() if type(attribute) in SCALARS
@@ -180,6 +186,7 @@ class _TaskFactory:
 
     def __call__(self, loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> Any:
         hosted, parent = hosted_code.get(), lineage.get()
+        # The task is created outside `ctx.host`, or inside a step, where `running` is not `OwnCode`.
         if hosted is None or parent is None or not isinstance(running.get(), OwnCode):
             return self._create_task(loop, coroutine, options)
         if _is_user_task(parent.scope, callers()):
@@ -233,14 +240,17 @@ def _is_user_task(scope: ModuleScope, stack: Iterable[StackEntry]) -> bool:
         creates_for_caller = package in _TASK_CREATING_PACKAGES
         has_library |= package in INSTRUMENTATION or (not creates_for_caller and scope.is_library(module))
         is_skipped = creates_for_caller or package in sys.stdlib_module_names
+        # The user's own package may have the name of a skipped one.
         if is_skipped and package != scope.package:
             continue
+        # The frame belongs to a known framework or client. `_runtime/watchers.py` has the callbacks.
         if scope.is_infrastructure(module):
             for watcher in library_task_callbacks:
                 watcher(module)
             return False
         if caller.is_async:
-            # Release 0.2.0 identified a task differently if a library was among its creators.
+            # Old releases only: 0.2.0 identified a task differently if a library was among its creators. `has_library`
+            # serves only this note.
             scope.note_incompatible_lineage(has_library)
             return True
     return False

@@ -8,12 +8,18 @@ Hosted tasks call operations in any order, so a position cannot come from a coun
 3. A digest N of both numbers a branch that has only this operation. In a `ctx.host` at position 2, the operation has
    the *prefix* ``2.N.`` and the position ``2.N.1``.
 
-So that the next pass chooses the same label, records store the label with its clues, as an `IdenticalCall`. A *job* is
-a nested `ctx.host` or an agent's run. Its label decides the idempotency keys of its steps, and so is stored at once.
+So that the next pass chooses the same label, the journal stores it with the lineage and the subject, as an
+`IdenticalCall`. An *entry* is a function that returns that. Where it is stored depends on what was labeled:
+
+    what was labeled                               where its entry is stored
+    an awaited operation (`prefix_of`)             in the operation's own records
+    `ctx.uuid()` and the like (`prefix_of_value`)  with the task's next step, through `Lineage.unstored_calls`
+    a *job*: a nested `ctx.host`, an agent's run   also at once in a marker, as it decides its steps' idempotency keys
 
 Journals contain these positions, so the digests must not change. If a call gets another position than before, its
-record stays unclaimed and the run stops with a mismatch, unless `renumbering.py` can explain it. Two earlier releases
-digested some arguments differently, and the last section of `Numbering` keeps their positions.
+record stays unclaimed and the run stops with a mismatch, unless `renumbering.py` can explain it. Two old releases, a
+late build of 0.1 and then 0.2.0, digested some arguments differently. The last section of `Numbering` keeps their
+positions.
 """
 
 from __future__ import annotations
@@ -56,7 +62,10 @@ They refer to the arguments that `_runtime/operations/context.py` passes to `Con
 `_runtime/adapters.py` imitates. A change moves the positions of stored runs; a new option, if not listed, does not.
 """
 _UNMATCHED_OPERATIONS = frozenset(("ctx.log", "ctx.report_progress", "ctx.publish", "call.reply", "call.reject"))
-"""Operations that a replay does not match with records, so that their labels need not be stored."""
+"""Operations that a replay does not match with records, so that their labels need not be stored.
+
+Their positions do not matter either, so a changed digest need not keep old workers away.
+"""
 
 _LabelEntry: TypeAlias = Callable[[], IdenticalCall]
 """Returns what to store about a label. It is called when a record is written, to get the latest count of such calls."""
@@ -77,7 +86,7 @@ class Numbering:
     Attributes:
         position: the position of the `ctx.host` itself.
         root: the lineage of the task that runs its code.
-        stored: what earlier passes have stored about hosted positions.
+        stored: what earlier passes have stored about hosted positions (`hosted_history.py`).
     """
 
     def __init__(self, attempt: Attempt, position: str) -> None:
@@ -106,8 +115,8 @@ class Numbering:
         """
         subject = subject_of_next.get()
         if subject is None and name == "ctx.host":
-            coroutine, key = arguments
-            if key is None:
+            coroutine, host_key = arguments
+            if host_key is None:
                 subject = subject_of(self.root.arguments_of(coroutine))
         prefix, entry = self._count_operation(name, arguments, Subject() if subject is None else subject)
         is_job = name == "ctx.host" and subject is not None
@@ -148,7 +157,8 @@ class Numbering:
         call = f"{name} {identifying.digest}"
         label, entry = self._assign_label(call, subject)
         prefix = self._prefix_for_label(call, label)
-        # A worker of release 0.2.0 would compute another position, so it must not take this run.
+        # Old releases only, up to the last line. A worker of 0.2.0 would compute another position, so it must not take
+        # this run. And a record of late 0.1 may be under another digest.
         if identifying.has_legacy_digest and name not in _UNMATCHED_OPERATIONS and not self.stored.knows_branch(prefix):
             self._attempt.write_buffer.require_format(STABLE_REPLAY)
         if self._attempt.history.has_operations and not self.stored.knows_branch(prefix):
@@ -196,6 +206,7 @@ class Numbering:
             exact=subject.exact,
             timeless=subject.timeless,
         )
+        # Old releases only: 0.2.0 would give these tasks other ids, so this entry also keeps its workers away.
         if self.root.scope.has_incompatible_lineage:
             return label, partial(self._with_count_in_new_format, labels, identical_call)
         return label, partial(CallLabels.with_count, labels, identical_call)
@@ -210,6 +221,7 @@ class Numbering:
         from_records = history.identical_calls.get(self._digest_of_call(call), {}) if history.identical_calls else {}
         from_jobs = stored.jobs.get(self._digest_of_call(call), {}) if stored.jobs else {}
 
+        # Whether the code must make the call again. Other calls are merely reusable after a retry.
         def is_kept(recorded: IdenticalCall) -> bool:
             is_only_in_job_marker = recorded.label not in from_records
             return is_only_in_job_marker or stored.must_replay(recorded)
@@ -270,6 +282,7 @@ class Numbering:
         caller = self.caller
         identifying = self._identifying_arguments(name, arguments)
         subject = subject_of(content)
+        # Old releases only: the second digest; see the last section.
         for digest in dict.fromkeys((identifying.digest, identifying.old_digests.late_0_1)):
             call = f"{name} {digest}"
             next_turn = caller.count_by_call.get(call, 0) + 1
@@ -287,6 +300,7 @@ class Numbering:
     def records(self) -> dict[str, Recorded]:
         """The records that earlier passes and attempts have made in this `ctx.host`, by position."""
         history, prefix = self._attempt.history, f"{self.position}."
+        # `undone` has the steps that a retry executes again, and `reusable` those whose outcomes it may reuse.
         records = {record.position: record for record in (*history.undone, *history.reusable)} | history.recorded
         return {position: record for position, record in records.items() if position.startswith(prefix)}
 
@@ -303,7 +317,7 @@ class Numbering:
         """Whether an earlier pass has continued beyond the outermost `ctx.host` around this code."""
         return self._attempt.history.has_passed(next_position(self._outermost_host))
 
-    # --------------------------------------------------------- earlier releases
+    # -------------------------------------------------------- old releases only
     #
     # An operation's digest is chosen in this order, both when counting and when looking ahead:
     #
@@ -343,11 +357,11 @@ class Numbering:
         return labels.with_count(identical_call)
 
     def takes_new_path(self, path: AdapterPath, *, is_recorded: bool) -> bool:
-        """Decide whether an adapter may use its current behavior at a point where release 0.2.0 behaved differently.
+        """Decide whether an adapter may use its current behavior where release 0.2.0 behaved differently.
 
         This works like `ctx.patched`. The result is False if a release up to 0.2.0 may have passed that point in this
-        run, and a marker keeps it the same in every pass. `is_recorded` says that the journal already has the operation
-        there.
+        run. Where it is True although such a release has executed the run, `path` is written as a marker, so that later
+        passes agree. `is_recorded` says that the journal already has the operation there.
         """
         attempt, history = self._attempt, self._attempt.history
         # A run counts its generated values only if no release up to 0.2.0 has executed it.

@@ -2,12 +2,19 @@
 
 A model may ask for several tools at once, and a framework cancels the others as soon as one raises. If ``search`` fails
 while ``charge`` is running, ``charge`` would be cut off, and a retry would repeat it. So, as in `ctx.gather`, running
-steps finish and nothing new starts. That wait is called a *hold*. The failed call's record stores which steps the hold
-waited for, so that a replay shows the code the same results in the same order.
+steps finish and nothing new starts. That wait is called a *hold* here; it is not one of `StartBarrier.holds`.
+*Middleware* is the code of the framework or the user that wraps a tool call.
 
-*Middleware* is the code of the framework or the user that wraps a tool call. The runtime cannot see when it has passed
-a result on, or when the framework has cancelled the other calls, so it polls for both, for a limited time. If
-middleware takes longer, the error is raised anyway, and the framework may not see the other call's result.
+When a call fails, `ParallelCalls._hold` goes through these stages:
+
+1. Wait for the holds of earlier errors, and then block the calls from starting operations.
+2. Wait until their running steps have ended, and their middleware has passed the results on.
+3. Store those steps in the failed call's record, so that a replay shows the code the same results in the same order.
+4. Raise the error. Unblock the calls once the framework has had time to cancel them (`_reopen_after_cancel`).
+
+The runtime cannot see when middleware has passed a result on, or when the framework has cancelled the other calls, so
+it polls for both, for a limited time. If middleware takes longer, the error is raised anyway, and the framework may not
+see the other call's result.
 """
 
 from __future__ import annotations
@@ -124,7 +131,8 @@ class ParallelCalls:
         """
         hosted = hosting.get()
         is_inside_call = any(call.branches is operation_branches.get() for call in self._running)
-        # In code mode, one tool calls others. An inner call's error goes to that code, and cancels nothing.
+        # A tool that runs the model's code may call other tools. An inner call's error goes to that code, and cancels
+        # nothing.
         if hosted is None or is_inside_call:
             return await make_call()
         stored_hold = _Hold(**record.fields.get(_HOLD_FIELD, {"steps": []}))
@@ -141,14 +149,15 @@ class ParallelCalls:
 
     async def _run_tracked(self, call: _ToolCall, make_call: Callable[[], Awaitable[T]]) -> T:
         """Make a call, and collect the branches of the operations that it starts."""
-        outer = operation_branches.set(call.branches)
+        # `Hosted.perform` appends to this list.
+        token = operation_branches.set(call.branches)
         self._calls.append(call)
         self._running.add(call)
         try:
             return await make_call()
         finally:
             self._running.remove(call)
-            operation_branches.reset(outer)
+            operation_branches.reset(token)
 
     def _includes(self, branch: Branch) -> bool:
         """Return whether a branch works for one of the calls, perhaps in a nested agent."""
@@ -212,6 +221,8 @@ class ParallelCalls:
 
         The positions of the running steps are added to `steps`.
         """
+        # `order` has the positions of all recorded outcomes, of which this pass has delivered the first
+        # `cursor.delivered`.
         order, cursor = attempt.history.order, attempt.cursor
         # The replay has delivered the outcomes of `steps` once it has delivered this many outcomes in all.
         counts = (index + 1 for index in range(cursor.delivered, len(order)) if order[index] in steps)
@@ -230,14 +241,15 @@ class ParallelCalls:
     def _reopen_after_cancel(self, attempt: Attempt) -> None:
         """Let the calls start new work again, once the framework has had time to cancel them."""
         loop = attempt.worker.loop
+        # The run is not parked until `end_busy`, which also pumps. Outcomes are still delivered.
         end_busy = attempt.scheduler.track_work(attempt.pump, is_busy=True, for_outcome=False)
 
-        def check(number: int) -> None:
+        def check(check_count: int) -> None:
             has_calls = self._running or self._failed_count
-            if number < SETTLE_ITERATIONS:  # A call that was waiting for a concurrency limit may still arrive.
-                loop.call_soon(check, number + 1)
-            elif has_calls and number < SETTLE_ITERATIONS + _MAX_CANCEL_CHECKS:
-                loop.call_later(_CANCEL_CHECK_S, check, number + 1)
+            if check_count < SETTLE_ITERATIONS:  # A call that was waiting for a concurrency limit may still arrive.
+                loop.call_soon(check, check_count + 1)
+            elif has_calls and check_count < SETTLE_ITERATIONS + _MAX_CANCEL_CHECKS:
+                loop.call_later(_CANCEL_CHECK_S, check, check_count + 1)
             else:
                 assert self._reopened is not None
                 self._reopened.set_result(None)
@@ -255,6 +267,7 @@ def _is_running(branch: Branch) -> bool:
     """
     if branch.operation != "ctx.step":
         return False
+    # A branch without a wait is runnable, and so about to begin or end its step.
     return branch.step is not None or branch.wait is None or _awaits_delivery(branch)
 
 
@@ -308,5 +321,6 @@ def _is_cancelled_again(attempt: Attempt, hold: _Hold) -> bool:
 def _store_hold(attempt: Attempt, record: StoredCall, stored: _Hold, hold: _Hold) -> None:
     """Store a hold in the call's record, unless it equals the `stored` one or the run has left this worker."""
     if hold != stored and not attempt.claim.is_over:
+        # Workers up to 0.5.0 would cut off the steps that the error has waited for.
         attempt.write_buffer.require_format(FINISHED_WORK)
         record.update(**{_HOLD_FIELD: hold._asdict()})

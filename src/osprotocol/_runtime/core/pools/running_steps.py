@@ -277,7 +277,7 @@ class RunningStep(CurrentStep):
         self.returned_at = self.run.owner.clock.now()
 
     def end(self, *, has_failed: bool = False) -> None:
-        """End the try, and record its spending, ahead of any record of its outcome.
+        """Unregister the try, end its stream of parts, and record its spending ahead of its outcome.
 
         With `has_failed`, readers discard the parts that the try has streamed.
         """

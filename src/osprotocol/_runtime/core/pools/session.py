@@ -14,7 +14,7 @@ unless it was stopped in one of these ways:
     kill       is killed at once                returns None once the process has died
 
 Events arrive on a reader thread of the process's `StepProcess`. The methods in the last section run on that thread, and
-all others on the event loop, unless their callers say otherwise.
+all others on the event loop. Only `kill` may be called from any thread.
 """
 
 from __future__ import annotations
@@ -245,7 +245,7 @@ class ProcessSession:
                 # Note the time here, so that a busy event loop cannot make the function miss its timeout.
                 receiver.step._note_return()
             if self.is_stopped:
-                # PLACEHOLDER
+                # The interrupted function has ended, so the rest of `_CLEANUP_S` is not needed.
                 self.process.kill()
             self._on_loop(self._finish, event)
         elif kind == "record":  # a record of `logging`
