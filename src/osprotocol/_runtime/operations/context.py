@@ -3,7 +3,11 @@
 The public class `Context` in `osprotocol/context.py` documents each method. Most methods here only check their
 arguments and return a `ContextOperation`, which starts when it is awaited. Its *body* is a coroutine function that
 receives the attempt and the calling branch, takes the branch's next position, and replays or performs the operation.
-Short bodies are in this file, and the others in the modules beside it.
+Short bodies are in this file, and the others in the modules beside it. The arguments after the body are passed on to
+it. Do not reorder them: in `ctx.host`, positions derive from them, by the indexes in `hosting/numbering.py`.
+
+Methods that return at once, such as `now` and `log`, have no body. They call `Attempt.enter` themselves, which checks
+the caller and returns its branch. `called` captures the user's line for messages.
 
 *Generated values* are the results of `ctx.now()`, `ctx.uuid()` and `ctx.random()`. Times are recorded. The other two
 derive from the run's seed, and need no record.
@@ -151,11 +155,14 @@ class EmbeddedContext(Context):
         call = OperationCall("sleep", "sleep", str(length_ms))
         recorded = check_recorded(attempt, position, call)  # a sleep that has started keeps its end time
         if recorded is not None and recorded.completed is not None:
+            # `try_replay` is the fast path, for an outcome that is next in the journal.
             if not attempt.journal.try_replay(branch, position):
                 await attempt.scheduler.wait_for_outcome(branch, position)
             return
+        # In a retry, a sleep that an earlier attempt has finished is not repeated.
         if recorded is None and await take_reusable(attempt, branch, position, call) is not None:
             return
+        # A sleep has no effect, so it need not wait for earlier writes to be committed.
         await attempt.pass_boundary(branch, durable=False)
         if recorded is not None and recorded.begun is not None:
             started = decode(recorded.begun.value)
@@ -170,6 +177,8 @@ class EmbeddedContext(Context):
             attempt.journal.record(c.Entry("sleep.started", position, "sleep", str(length_ms), value=value))
         wait = Wait()
         completed_entry = c.Entry("sleep.completed", position, "sleep", str(length_ms))
+        # When the timer ends, the queue records the entry and resolves the wait. `event_number` breaks ties between
+        # timers.
         attempt.outcome_queue.add_timer(ends_at, paused_us, event_number, branch, wait, completed_entry)
         await attempt.scheduler.wait_for_outcome(branch, position, wait)
 
@@ -186,6 +195,7 @@ class EmbeddedContext(Context):
             for operation in operations:
                 if not asyncio.iscoroutine(operation):
                     raise WrongTaskError(f"ctx.gather with a {type(operation).__name__} that is not a coroutine")
+            # `stops` says whether the first failure stops the other branches.
             group = FanOut(attempt, branch, len(operations), stops=not return_exceptions)
             return tuple(await group.run(operations.__getitem__))
         finally:
@@ -239,14 +249,16 @@ class EmbeddedContext(Context):
         # `order` has the index of each branch's item. A set needs an order that is the same in every process.
         order: Sequence[int] = range(len(values))
         if isinstance(items, set | frozenset):
+            # The string is the position that the group is about to take.
             order = journal_order(attempt, f"{branch.prefix}{branch.count + 1}", fn, values)
 
         # Also log the advice, because the errors may be returned among the results and never be seen.
         if advice := advice_to_bind(fn):
             attempt.claim.warn_once(f"no item of this map can start: {advice}")
+        # A workflow or task gets a child run for each item, and any other function a step.
         operation = self.run if starts_runs(fn) else self.step
 
-        def make(branch_index: int) -> ContextOperation:
+        def make_operation(branch_index: int) -> ContextOperation:
             return operation(fn, values[order[branch_index]])
 
         progress = attempt.eviction.track_progress()
@@ -254,7 +266,7 @@ class EmbeddedContext(Context):
         try:
             group_class = FinishingMapGroup if finish else MapGroup
             group = group_class(attempt, branch, order, stops=not (return_exceptions or finish))
-            outcomes = await group.run(make, max_concurrency, progress)
+            outcomes = await group.run(make_operation, max_concurrency, progress)
         except InvalidValueError as error:
             if advice:
                 raise InvalidValueError(error.what, (*error.problems, ("$", advice))) from None
@@ -280,9 +292,10 @@ class EmbeddedContext(Context):
             workflow = _compat.pop_first("ctx.run", "workflow", kwargs)
         if not isinstance(workflow, Workflow):
             if not starts_runs(workflow):
+                # This operation raises an error when it is awaited.
                 return ContextOperation(self._attempt, "ctx.run", reject_callee, "ctx.run", workflow)
             workflow, args, kwargs = workflow_call(workflow, args, kwargs)
-        # Only a call that does not simply pass each parameter by position can be a form of an earlier release.
+        # Old releases only: translate their call forms. A call that passes each parameter by position needs no check.
         if kwargs or len(args) != len(workflow.parameters._names):
             workflow, args, kwargs = _compat.child_arguments(workflow, args, kwargs)
         return ContextOperation(self._attempt, "ctx.run", run_child, workflow, args, kwargs)
@@ -335,6 +348,7 @@ class EmbeddedContext(Context):
             remind=remind,
             escalate=escalate,
             escalate_to=escalate_to,
+            # None and 0 are passed on unchanged.
             timeout=timeout and _clamp_timeout(timeout, "wait_for_approval"),
         )
         self._note_wait()
@@ -391,7 +405,8 @@ class EmbeddedContext(Context):
     def patched(self, name: str) -> bool:
         attempt = self._attempt
         branch = attempt.enter(called("ctx.patched"))
-        # Hosted code has no fixed order, so a patch in it would have no stable position.
+        # Only the branch that hosted code gets has no task. Such code has no fixed order, so a patch in it would have
+        # no stable position.
         if branch.task is None:
             raise InvalidOptionError("ctx.patched", "has no place in the code that ctx.host runs; call it before")
         patch = self._patch_by_name.setdefault(check_name(name, "patch name"), Patch(name))
@@ -407,6 +422,7 @@ class EmbeddedContext(Context):
         attempt, progress = self._attempt, self._attempt.eviction.track_progress()
         # The code's own reports take the place of the automatic progress of `ctx.map`.
         progress.disable()
+        # `is_new` is false while an earlier pass has already run this code, and so has made the report.
         if attempt.journal.is_new(attempt.enter(called("ctx.report_progress"))):
             progress.store(current, total, message)
 
@@ -441,12 +457,15 @@ class EmbeddedContext(Context):
         attempt = self._attempt
         position = attempt.enter(call_site).next_position()
         generated_values = attempt.caller.generated_values or attempt.caller.begin_generated_values(attempt.claim.state)
+        # Keys come from a count, except in runs of releases up to 0.2.0, which use positions. The marker tells later
+        # passes.
         if generated_values.are_counted:
             attempt.journal.mark(WHOLE_RUN, CountedGeneratedValues())
         key = generated_values.next_key(position, kind)
         # A value that the user's code has seen may explain why a later call has other arguments in a retry. Values that
         # an adapter generates do not count, because adapters match their own calls.
         if is_user_code(call_site[1].co_filename):
+            # Whether the code has got beyond the outcomes that a retry has kept.
             is_past_kept_outcomes = attempt.journal.has_new_outcome or attempt.cursor.is_past_retry
             generated_values.note_seen(position, key, is_late_uuid=kind == "uuid" and is_past_kept_outcomes)
         return position, key
@@ -492,7 +511,7 @@ def recorded_value(
     if (missing := attempt.cursor.expected) is not None and downstream_of([position], [missing.position]):
         attempt.stop_if_unclaimed("it has passed that position")
         raise Unwind
-    # In runs of releases up to 0.2.0, the key is just the position, and is not stored.
+    # Old releases only: in runs of releases up to 0.2.0, the key is just the position, and is not stored.
     if key == position:
         key = None
     reusable = attempt.history.reusable.take(position, "value", name, key)
@@ -540,6 +559,7 @@ async def execute_workflow(attempt: Attempt) -> Any:
     if attempt.claim.state.trace_context is not None:
         enter_run(attempt.claim.state)
     context = EmbeddedContext(attempt)
+    # This marks what follows as workflow code, as opposed to a step's function.
     running.set(OwnCode(context, attempt.diagnostics.record, attempt.claim.id))
     stored: str | bytes = attempt.history.input or "null"
     root = attempt.scheduler.root
@@ -554,5 +574,6 @@ async def execute_workflow(attempt: Attempt) -> Any:
             attempt.eviction.progress.flush_step_report()
         if attempt.sagas is not None and not attempt.claim.is_over:
             await attempt.sagas.close_leftovers(root)
+        # Stragglers are operations that were stopped and have not ended, such as an abandoned thread.
         if attempt.cancellation.stragglers and not attempt.claim.is_over:
             await attempt.cancellation.wait_before_end(root, attempt.outcome_queue)

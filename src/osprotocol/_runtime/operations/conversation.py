@@ -4,6 +4,9 @@
 answer: a reply or a rejection. Neither a published value nor an answer has a position, so a deploy can add or move them
 without a mismatch. Replayed code therefore cannot know whether such a write is new. `Journal.after_replay` defers each
 write until the replay is over, and what the journal already has is not written again.
+
+`requests/inputs.py` receives a call, and `wait_for_call` hands it to the code. The caller then gets one of three
+*outcomes*: ``replied``, ``rejected``, or ``ended`` if the chapter ends before the code's answer counts.
 """
 
 from __future__ import annotations
@@ -52,6 +55,7 @@ def publish(attempt: Attempt, values: dict[str, Any]) -> None:
         for name, value in values.items()
     }
     for name, text in texts.items():
+        # Of several deferred writes under one name, only the last is made.
         attempt.journal.after_replay(name, partial(_write_state, name, text, attempt.journal))
 
 
@@ -63,6 +67,7 @@ def _write_state(name: str, text: str, journal: Journal) -> None:
     record = with_last_field(head, _storable(journal.write_buffer, text))
     if journal.history.published.get(name) != record:
         journal.history.note_published(name, str(record))
+        # None stands for the position, here and in `_write_answer`.
         journal.record(c.Entry(PUBLISHED, None, name, value=record))
 
 
@@ -150,6 +155,7 @@ class _ReceivedCall(Call[Any]):
 
 
 def _words_for(outcome: Outcome) -> str:
+    """Return an outcome of the code's in words, for messages."""
     return "a reply" if outcome == "replied" else "a rejection"
 
 
@@ -184,7 +190,7 @@ def end_open_calls(attempt: Attempt) -> None:
 
 def _withhold_answer(name: str, message_number: int, write_buffer: WriteBuffer) -> None:
     """Answer ``ended`` in place of the code's answer, which comes too late for the next chapter."""
-    # Release 0.3.0 would replay this as a rejection that has become a reply.
+    # Old releases only: 0.3.0 would replay this as a rejection that has become a reply, so keep its workers away.
     write_buffer.require_format(SAFE_RECOVERY)
     _write_answer(name, message_number, "ended", _NEW_CHAPTER_REASON, write_buffer)
 

@@ -2,7 +2,10 @@
 
 On a replay or retry, such a call has to recognize the run that it started before, or it would start a second one. The
 record of the call has only a digest of the input, and that digest can change with a new default value, type or release.
-So if the digests differ, the input is also compared with the stored input of the recorded run.
+So if the digests differ, the input is also compared with the stored input of the recorded run (`has_input`).
+
+The subclasses are in `run_child.py` and `start_run.py`. They call `note_generated_values` before `stored_digest`, and
+`start_command` only if a new run has to start.
 """
 
 from __future__ import annotations
@@ -34,7 +37,7 @@ from osprotocol.workflow import StepDefinition, Workflow
 
 
 class RunCall(OperationCall):
-    """A call that starts a run of a workflow or task. `OperationCall` documents the methods that compare it.
+    """A call that starts a run of a workflow or task. `OperationCall` (`calls/describe.py`) documents its other methods.
 
     Args:
         attempt: the attempt whose code makes the call.
@@ -46,6 +49,7 @@ class RunCall(OperationCall):
     Attributes:
         generated_values: the checksum of the UUIDs, random numbers and times that the calling code has seen. A retry
             uses it to decide whether those may explain a changed input.
+        _argument_names: a task's arguments by name, as its records describe them; None until needed, or for a workflow.
     """
 
     __slots__ = ("_argument_names", "attempt", "data", "generated_values", "position", "workflow")
@@ -57,6 +61,7 @@ class RunCall(OperationCall):
         self.attempt, self.position, self.workflow, self.data = attempt, position, workflow, data
         self.generated_values = ""
         self._argument_names: dict[str, PassedArgument] | None = None
+        # Keep away the workers that could not read the input's type metadata.
         attempt.write_buffer.require_format_of(data)
 
     def note_generated_values(self) -> None:
@@ -104,7 +109,7 @@ class RunCall(OperationCall):
         return {"input": decode(self.data)}
 
     def _had_other_digest(self) -> bool:
-        """Return whether releases up to 0.3.0, which did not sort sets, would compute another digest."""
+        """Old releases only: return whether those up to 0.3.0, which did not sort sets, would get another digest."""
         if type(self.data) is not ReorderedJson:
             return False
         return child_digest(self.workflow, self.data.unsorted_json, self.fingerprint.start_key) != self.digest
@@ -112,6 +117,7 @@ class RunCall(OperationCall):
     def start_command(self) -> c.Start:
         """Return the command that starts the run. If the caller is traced, the new run joins that trace."""
         if self._had_other_digest():
+            # Their workers would not recognize the record, so keep them away from the run.
             self.attempt.write_buffer.require_format(SAFE_RECOVERY)
         state = self.attempt.claim.state
         start = self.attempt.worker.start_command(self.workflow, self.data, self.workflow.run_options)
@@ -136,6 +142,7 @@ def _stored_input(attempt: Attempt, recorded: Recorded) -> StoredInput | None:
     """Return the input of the run that a record has started; None if there is no such run."""
     if recorded.run_id is None:
         return None
+    # This read blocks, because matching cannot suspend the branch.
     return attempt.journal.read(_read_stored_input, attempt.worker.store, recorded.run_id)
 
 

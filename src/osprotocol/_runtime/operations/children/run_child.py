@@ -1,12 +1,20 @@
 """Implements `ctx.run`, which starts a child run, waits for it, and returns its result or raises its failure.
 
 The parent's journal has two records for a child: ``child.started``, which is committed together with the new run, and
-``child.completed`` with the JSON of the outcome (see `outcomes.py`). A pass that finds only the first *adopts* the
-existing run instead of starting another. In a retry of the parent, a new child *continues* the unsuccessful child of
-the same call, and so keeps that child's completed steps.
+``child.completed`` with the JSON of the outcome (see `outcomes.py`). `run_child` acts on what it finds:
+
+    record of the call                                   what happens
+    at this position, with an outcome                    the outcome is replayed
+    at this position, only started                       the call *adopts* that run: it waits for it, and starts none
+    reusable from an earlier attempt, with an outcome    the outcome is reused
+    reusable, only started                               a new child *continues* that run, and keeps its completed steps
+    none                                                 a new child starts
+
+While the branch waits, the child's end arrives at `_ChildCall.deliver_if_ended`. `deliver` passes the outcome to the
+attempt's `OutcomeQueue`, which records it and resumes the branch.
 
 If a gather stops the calling branch, the branch still waits for its child. If the branch loses a `ctx.first`, the child
-is *withdrawn*: it is cancelled, and the branch waits for its cleanup. Start reading at `run_child`.
+is *withdrawn*: it is cancelled, and the branch waits for its cleanup.
 """
 
 from __future__ import annotations
@@ -74,11 +82,11 @@ from osprotocol.workflow import Workflow
 
 
 class _ChildCall(RunCall):
-    """One call of `ctx.run`.
+    """One call of `ctx.run`. `differing` and `load` are hooks of `OperationCall`, which compare it with a record.
 
     Attributes:
         id: the id of the child run; empty until that is started or adopted.
-        row_key: the child's row key if this pass has started it; otherwise 0.
+        row_key: the child's key in the store if this pass has started it; otherwise 0.
         branch: the branch that waits for the child.
         arguments: the call's arguments. If the child fails, its error shows an excerpt of them.
         wait: the future that the branch waits on; set by `_start_or_adopt`.
@@ -100,7 +108,7 @@ class _ChildCall(RunCall):
         if recorded.digest == self.digest:
             return None
         if self.is_first_release_record(recorded) or recorded.digest == old_child_digest(self.data):
-            return None  # a digest of an earlier release, which matches even if the child run has been deleted
+            return None  # Old releases only: their digests match even if the child run has been deleted.
         return None if has_input(self.attempt, recorded, self.workflow, self.data) else self.show()
 
     def is_first_release_record(self, recorded: Recorded) -> bool:
@@ -129,14 +137,15 @@ class _ChildCall(RunCall):
     def deliver_if_ended(self, changes: Mapping[int, Change]) -> None:
         """Deliver the child's outcome if the child has ended.
 
-        The scheduler calls this when the child has ended or its cleanup needs attention. `changes` has the runs that
-        the commit has changed, by row key.
+        `Journal` calls this when the child has ended or its cleanup needs attention. `changes` has the runs that
+        the commit has changed, by their keys.
         """
         # If the child has completed in this very commit, its result is at hand, which saves a query.
         change = changes.get(self.row_key)
         if change is not None and change.events and change.events[-1].type == "run.completed":
             self.deliver(outcome_of(change.state, change.events[-1].value, None))
         else:
+            # This reads the child's outcome in the background, and calls back with None if it has not ended.
             request_outcome(self.attempt, self.id, self._deliver_with_item)
             self._set_deadline_if_held()
 
@@ -146,10 +155,12 @@ class _ChildCall(RunCall):
         A person may take days to answer, so the race waits only for the cleanup time.
         """
         attempt = self.attempt
+        # `held_children` has the events which say that a child's cleanup needs attention.
         held_event = next((event for event in attempt.history.held_children if self.id in (event.value or "")), None)
         if held_event is not None and self._is_awaited and self.branch.has_lost:
             entry = self.entry("child.completed", lost_race_outcome(self.id))
             deadline = held_event.at + attempt.cancellation.clock.period_us
+            # At the deadline, which later pauses postpone, the queue records `entry` and ends the wait.
             attempt.outcome_queue.add_timer(
                 deadline, attempt.claim.state.paused_us, held_event.number, self.branch, self.wait, entry
             )
@@ -192,15 +203,17 @@ class _ChildCall(RunCall):
     def withdraw(self) -> None:
         """Cancel the child run, because its branch has lost a race."""
         attempt = self.attempt
+        # `following` marks a cancel that the engine derives, which is ignored if the child has already ended.
         cancel = c.Cancel(f"run:{attempt.claim.id}", WITHDRAWN_REASON, following=True)
 
         def begin(transaction: Transaction) -> None:
             # The child may have been started earlier in this same transaction. Its key is then set, but
             # `transaction.find` would not see the run.
-            child = transaction.state(self.row_key) if self.row_key else transaction.find(self.id)
-            if child is not None:
-                transaction.apply(child.key, cancel)
+            child_state = transaction.state(self.row_key) if self.row_key else transaction.find(self.id)
+            if child_state is not None:
+                transaction.apply(child_state.key, cancel)
 
+        # The empty callback ignores an error, which would otherwise fence the attempt.
         attempt.write_buffer.transact(begin, lambda operation: None)
         self._set_deadline_if_held()
 
@@ -245,6 +258,7 @@ async def run_child(
     _check_options(workflow)
     child = _ChildCall(attempt, branch, workflow, (args, kwargs), data)
     recorded = check_recorded(attempt, child.position, child)
+    # If the code has ignored a rejected approval, this warns or waits for an operator.
     await settle_unread_rejections(attempt, branch, child.description, is_new=recorded is None)
 
     # Replay it: the journal has its outcome at this position.
@@ -255,6 +269,7 @@ async def run_child(
     # Reuse it: an earlier attempt has made the same call, or a person supplies its outcome.
     earlier = recorded or await _take_reusable(child)
     if earlier is None:
+        # Reject an unusable output type before the child does any work.
         workflow.output.check()
         if chosen_entry := await _ask_if_uncertain(child):
             return _result_or_raise(child, chosen_entry.value, None)
@@ -284,7 +299,8 @@ def _check_options(workflow: Workflow[..., Any]) -> None:
 def _check_new_start(child: _ChildCall, losses: Collection[Loss]) -> None:
     """Check the options and the input of a child that has no record yet.
 
-    A recorded child is exempt, because a release without these checks may have started it.
+    `losses` are the parts of the arguments that will not come back from JSON as they were passed. A recorded child is
+    exempt, because a release without these checks may have started it.
     """
     attempt, workflow = child.attempt, child.workflow
     if workflow.run_options.has_functions:
@@ -296,6 +312,7 @@ def _check_new_start(child: _ChildCall, losses: Collection[Loss]) -> None:
 async def _ask_if_uncertain(child: _ChildCall) -> c.Entry | None:
     """Ask a person if the call may repeat an earlier one. Return the chosen outcome; None to start the run."""
     attempt = child.attempt
+    # A call can repeat another only in a retry, or after a record was given to a changed call.
     may_repeat = attempt.history.retry_event_number or attempt.matcher.provisional_matches
     if not may_repeat:
         return None
@@ -315,6 +332,7 @@ async def _pass_boundary(child: _ChildCall, recorded: Recorded | None) -> None:
     """
     attempt = child.attempt
     try:
+        # The start is itself a write behind all earlier ones, so it need not wait for their commit.
         await attempt.pass_boundary(child.branch, durable=False)
     except asyncio.CancelledError:
         if recorded is not None and attempt.cancellation.is_delivered:
@@ -359,6 +377,7 @@ async def _start_or_adopt(child: _ChildCall, earlier: Recorded | None) -> None:
     attempt.cancellation.set_draining(child.position, child)
     if earlier is not None:
         if child.branch.has_lost:
+            # This cancels nothing. It only keeps the time of the child's end from affecting the race's order.
             attempt.outcome_queue.withdraw(child.branch, child.wait)
         # An adopted run may have ended already, so check once.
         child.deliver_if_ended({})
@@ -404,7 +423,9 @@ async def _drop_withdrawn(child: _ChildCall) -> None:
         was_stopped_by_failure = _is_withdrawn(end_event) and not reusable.details.lost_race
         if was_stopped_by_failure:
             await attempt.pass_boundary(child.branch, durable=False)
+            # If another branch wins before this outcome's turn, the wait raises, and the record stays reusable.
             await attempt.outcome_queue.await_original_turn(child.branch, end_event)
+            # Take the record out of the pool, and drop it.
             attempt.history.reusable.take(child.position, "child", reusable.name, reusable.digest)
 
 
@@ -436,6 +457,7 @@ async def _find_earlier_run(child: _ChildCall, recorded: Recorded) -> _AdoptedRu
         return _AdoptedRun(previous_id)
     # A retry or fork of the parent sets "repeat" to "again" or "fork" if the child has to ask for its approvals again.
     how = started.get("repeat", "retry")
+    # A fork starts from the recorded child itself, and ignores later retries of that child.
     if how == "fork":
         return PreviousRun(previous_id, how)
     newest = await await_read(attempt, branch, lambda reader: last_successor(reader.find, previous_id))
@@ -456,19 +478,20 @@ def _start_child(child: _ChildCall, previous: PreviousRun | None) -> None:
     start = child.start_command()
     entry = child.entry("child.started", encode({"runId": start.id}))
     child.id = start.id
+    # A child that the cleanup of a cancelled run starts must not be cancelled too.
     is_cleanup = attempt.cancellation.is_cleaning_up
 
     def begin(transaction: Transaction) -> Any:
         child.row_key = 0  # this function runs again if its transaction is retried
         attempt.claim.record_in(transaction, entry)
-        state = attempt.worker.start_child(transaction, start, parent, child.position, previous)
-        child.row_key = state.key
+        child_state = attempt.worker.start_child(transaction, start, parent, child.position, previous)
+        child.row_key = child_state.key
         parent_state = transaction.state(attempt.claim.key)
         # A cancel, pause or gate that came first has reached only the child runs that existed then.
         if parent_state.cancel == "cancelling" and not is_cleanup:
-            transaction.apply(state.key, cancel_for_children(parent_state))
+            transaction.apply(child_state.key, cancel_for_children(parent_state))
         elif (pause := pause_for_children(parent_state)) is not None:
-            transaction.apply(state.key, pause)
+            transaction.apply(child_state.key, pause)
 
     def on_started(operation: Operation) -> None:
         if isinstance(operation.error, InvalidTransitionError) and previous is not None:
@@ -489,7 +512,7 @@ def _result_or_raise(child: _ChildCall, stored_outcome: Any, recorded: Recorded 
     Args:
         child: the call.
         stored_outcome: the JSON of the outcome, or the event that has it.
-        recorded: the record of the call, if there is one. A failure that release 0.1 recorded keeps its old text.
+        recorded: the record of the call, if there is one. Old releases only: a failure of 0.1 keeps its old text.
     """
     text: str = (stored_outcome.value or "null") if isinstance(stored_outcome, Event) else stored_outcome
     outcome = decode(text)
@@ -507,6 +530,7 @@ def _result_or_raise(child: _ChildCall, stored_outcome: Any, recorded: Recorded 
         first_release.restore_error_text(failure)
     failure.__cause__ = RecordedTraceback(error["traceback"]) if error.get("traceback") else None
     failure._cancel_reason = outcome.get("reason")
+    # If the child's failure asks for a delay before a retry, remember that for the parent's retry.
     child.attempt.local(RequestedDelays).note(position, error.get("details") or {})
     # The position tells a retry which operation to repeat. A terminal failure is not retried automatically.
     failure.__osp_position__ = position  # type: ignore[attr-defined]

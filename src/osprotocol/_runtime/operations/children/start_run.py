@@ -2,7 +2,9 @@
 
 The new run has no parent, so it outlives its starter. The journal records the call as a step. Its ``step.started``
 record holds the new run's id and is committed together with that run, so neither a crash nor a retry can start the run
-twice.
+twice. ``step.completed`` follows with the same id, or ``step.failed`` stands alone if the idempotency key conflicts.
+
+`start_run` replays a recorded outcome, reuses that of an earlier attempt, or starts the run with `_commit_start`.
 """
 
 from __future__ import annotations
@@ -44,9 +46,12 @@ class _StartCall(RunCall):
     __slots__ = ("key_digest",)
 
     def __init__(self, attempt: Attempt, position: str, workflow: Workflow[..., Any], data: bytes) -> None:
-        key = workflow.run_options.idempotency_key
-        self.key_digest = "" if key is None else digest(encode(key).encode())[:_KEY_DIGEST_LENGTH]
+        idempotency_key = workflow.run_options.idempotency_key
+        self.key_digest = (
+            "" if idempotency_key is None else digest(encode(idempotency_key).encode())[:_KEY_DIGEST_LENGTH]
+        )
         super().__init__(attempt, position, workflow, data, self.key_digest)
+        # `RunCall` describes a child run. This call is recorded as a step, whose name has a prefix.
         self.kind, self.name = "step", START_STEP + self.name
         self.note_generated_values()
 
@@ -94,10 +99,13 @@ async def start_run(
     attempt: Attempt, branch: Branch, workflow: Workflow[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> str:
     """Start an independent run at the branch's next position, and return its id."""
+    # `losses` are the parts of the arguments that will not come back from JSON as they were passed.
     data, losses = workflow.parameters.dump_with_losses(args, kwargs)
+    # Workflow code cannot start a run in the application's own transaction.
     refuse_connection(workflow.run_options)
     call = _StartCall(attempt, branch.next_position(), workflow, data)
     recorded = check_recorded(attempt, call.position, call)
+    # If the code has ignored a rejected approval, this warns or waits for an operator.
     await settle_unread_rejections(attempt, branch, f"the start of {workflow.name}", is_new=recorded is None)
     if recorded is not None and recorded.completed is not None:
         return call.result_of(await replay_outcome(attempt, branch, call.position, recorded.completed))
@@ -107,7 +115,8 @@ async def start_run(
         return call.result_of(recorded.completed)
     if recorded is None:
         workflow.output.check()
-        # If the call may repeat an earlier one although they differ, a person decides whether to start the run.
+        # If the call may repeat an earlier one although they differ, a person decides whether to start the run. That is
+        # possible only in a retry, or after a record was given to a changed call.
         may_repeat = attempt.history.retry_event_number or attempt.matcher.provisional_matches
         if may_repeat:
             id_codec: Codec[str] = Codec(str, "the id of a run")
@@ -116,6 +125,7 @@ async def start_run(
         attempt.worker.check_options(workflow, workflow.run_options)
         if losses:
             report_losses(attempt, workflow.parameters.what, list(losses), is_input=True, strict=workflow.strict)
+    # The start is itself a write behind all earlier ones, so it need not wait for their commit.
     await attempt.pass_boundary(branch, durable=False)
     # A record without an outcome means that the run exists, and only the call's outcome is missing.
     run_id = None if recorded is None else recorded.run_id
@@ -150,6 +160,7 @@ async def _commit_start(call: _StartCall, branch: Branch) -> c.Entry:
         else:
             attempt.scheduler.resolve(wait, operation.result)
 
+    # Mark the run as executing, in case it was lingering.
     attempt.eviction.activate()
     attempt.write_buffer.transact(begin, on_committed)
     outcome: c.Entry = await attempt.scheduler.wait_on(branch, wait, is_busy=True)

@@ -5,7 +5,11 @@ Each operation gets a branch with positions of its own: in a group at position 3
 
 A failure, or the first result of a race, can *stop* the group: its other branches start nothing new, but may finish a
 running step and clean up. The group waits for that, so no stopped work runs beside the code that follows.
-`_runtime/core/groups.py` implements the stop.
+`_runtime/core/groups.py` implements the stop: the user's code in a stopped branch gets one `CancelledError`, and a
+branch that is a single operation ends with `BranchStopped`. A *race* is a `ctx.first`.
+
+`FanOut.run` starts the branches, and waits in `_join`. Each branch executes `_run_branch`, which ends in `_on_end`. That
+starts the next branch under `max_concurrency`, and resumes `run` after the last.
 """
 
 from __future__ import annotations
@@ -97,8 +101,8 @@ class FanOut(BranchGroup):
             BranchStopped: a group around this one has stopped the calling branch.
         """
         attempt, branch, position = self._attempt, self._calling_branch, self.position
-        # The user's code in a stopped branch may start no new group. `may_clean_up` is false only in the replay of a
-        # stop that a release up to 0.2.0 recorded.
+        # The user's code (`branch.code`) in a stopped branch may start no new group. Old releases only: `may_clean_up`
+        # is false in the replay of a stop that a release up to 0.2.0 recorded.
         if branch.is_stopped and branch.may_clean_up and branch.code:
             raise BranchStopped
         self._max_concurrency = max_concurrency or self.size
@@ -133,6 +137,7 @@ class FanOut(BranchGroup):
         return self.outcomes
 
     def _spawn(self, index: int, make_operation: _OperationFactory) -> None:
+        """Start the task of the branch with this index."""
         prefix = f"{self.position}.{index + 1}."
         self._branches.append(
             self._attempt.spawn(self._run_branch(index, make_operation), prefix, self._calling_branch, self)
@@ -176,12 +181,14 @@ class FanOut(BranchGroup):
                 raise Unwind
             operation = make_operation(index)
             if not isinstance(operation, ContextOperation) or operation.call_name in _OPERATIONS_WITH_CODE:
+                # Workflow code may then run beside a step of another branch; see `Branch.has_concurrent_code`.
                 self.has_code = self.size > 1
             if hosting.get() is not None and not isinstance(operation, ContextOperation):
                 # Inside `ctx.host`, a coroutine may create tasks of its own, so it has to be hosted too.
                 operation = ContextOperation(attempt, "ctx.host", host, operation, None)
             if type(operation) is not ContextOperation:
                 branch.set_code(operation)
+            # This serves only the warning below.
             has_lost_before = self.is_race and self._has_lost_before(branch)
             self.outcomes[index] = await operation
             if self.is_race and not self.is_stopped:
@@ -202,7 +209,10 @@ class FanOut(BranchGroup):
             self._on_end(branch, make_operation)
 
     def _has_lost_before(self, branch: Branch) -> bool:
-        """Return whether an earlier attempt continued past this race without an outcome from `branch`."""
+        """Return whether an earlier attempt continued past this race without an outcome from `branch`.
+
+        In a retry, `history.reusable` has that attempt's records. One at the position after the race shows that.
+        """
         history, first_position = self._attempt.history, f"{branch.prefix}1"
         has_outcome = history.reusable.at(first_position) or self._attempt.journal.has_outcome(first_position)
         return bool(history.reusable.at(next_position(self.position))) and not has_outcome
@@ -217,6 +227,7 @@ class FanOut(BranchGroup):
     def _on_error(self, branch: Branch, error: BaseException) -> None:
         """Handle the exception that has ended a branch. The first that stops the group becomes its `failure`."""
         attempt = self._attempt
+        # A cancel is held back while it waits for a cleanup; see `core/shield.py`.
         if self._is_cancelled or attempt.barrier.is_cancel_held_back:
             attempt.cancellation.note_error(error)  # the group raises the run's cancel instead
         # `ctx.continue_with` always stops the group, a failure only if the group `stops`, and a cancel never.
@@ -297,7 +308,7 @@ class FinishingMapGroup(MapGroup):
 
     def _on_error(self, branch: Branch, error: BaseException) -> None:
         if isinstance(error, ChildFailedError) and error._cancel_reason:
-            # An older worker would omit the reason, and the code may pass the error's text to a step.
+            # Old releases only: their workers would omit the reason, and the code may pass the error's text to a step.
             self._attempt.write_buffer.require_format(STOPPED_WORK)
         super()._on_error(branch, error)
 
@@ -331,6 +342,7 @@ def raise_if_any_failed(
     )
     error = PartialFailureError(run_id, len(items), summaries)
     error.results = outcomes
+    # A retry is ruled out only if every failure rules it out; see `is_terminal`.
     error.__osp_terminal__ = all(is_terminal(failure) for _, failure in failures)  # type: ignore[attr-defined]
     shown = [failure for _, failure in failures[:_MAX_FAILURES_SHOWN]]
     cause = ExceptionGroup(f"{len(shown)} of the {len(failures)} failures", shown)

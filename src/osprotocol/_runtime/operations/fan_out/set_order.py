@@ -3,6 +3,9 @@
 A set's iteration order differs from process to process. If `ctx.map` used that order, a replay would compare each item
 with the record of another. So an item that is already in the journal gets the branch of its record, and the other items
 are sorted by the digests of their calls.
+
+For example, the set iterates as [b, c, a], the journal has c in the first branch, and the digest of a sorts before that
+of b. The branches then get c, a and b, and `journal_order` returns [1, 2, 0].
 """
 
 from __future__ import annotations
@@ -62,22 +65,22 @@ def journal_order(attempt: Attempt, position: str, fn: Callable[[Any], Any], val
         InvalidOptionError: two items have the same digest, but may differ in what the digest does not cover.
         Unwind: a record matches several items equally well, so the run has stopped with a mismatch.
     """
-    item_of = _child_item if starts_runs(fn) else _step_item
-    items = [item_of(attempt, fn, value) for value in values]
-    opaque_digests = [item.current_digest for item in items if not item.is_fully_digested]
+    call_of = _child_item if starts_runs(fn) else _step_item
+    item_calls = [call_of(attempt, fn, value) for value in values]
+    opaque_digests = [item.current_digest for item in item_calls if not item.is_fully_digested]
     # A map that is already in the journal is not rejected, so that its run can continue.
     if len(set(opaque_digests)) < len(opaque_digests) and not attempt.history.has_passed(position):
         raise InvalidOptionError("ctx.map", "cannot put a set in order whose objects look the same; pass a list")
     # An ordered set of the indexes of the items that have no branch yet, sorted by digest.
-    remaining = dict.fromkeys(sorted(range(len(items)), key=lambda index: items[index].current_digest))
+    remaining = dict.fromkeys(sorted(range(len(item_calls)), key=lambda index: item_calls[index].current_digest))
     indexes_by_digest: dict[str | None, list[int]] = {}
     for index in remaining:
-        for digest in dict.fromkeys(items[index].digests):
+        for digest in dict.fromkeys(item_calls[index].digests):
             indexes_by_digest.setdefault(digest, []).append(index)
     index_by_branch: dict[int, int] = {}
     unmatched_by_branch = {}
     # First, give each recorded branch an item with the same digest.
-    for branch_index in range(len(items)):
+    for branch_index in range(len(item_calls)):
         recorded = attempt.history.recorded.get(f"{position}.{branch_index + 1}.1")
         if recorded is None:
             continue
@@ -85,12 +88,13 @@ def journal_order(attempt: Attempt, position: str, fn: Callable[[Any], Any], val
         if not candidates:
             unmatched_by_branch[branch_index] = recorded
             continue
+        # The candidates have equal digests. Prefer the one that the set's own order puts here.
         chosen = branch_index if branch_index in candidates else candidates[0]
         index_by_branch[branch_index] = chosen
         del remaining[chosen]
     # Then give each other recorded branch the most similar of the remaining items.
     for branch_index, recorded in unmatched_by_branch.items():
-        closest = _closest_item(attempt, recorded, {index: items[index] for index in remaining}, branch_index)
+        closest = _closest_item(attempt, recorded, {index: item_calls[index] for index in remaining}, branch_index)
         if closest is not None:
             index_by_branch[branch_index] = closest
             del remaining[closest]
@@ -98,7 +102,7 @@ def journal_order(attempt: Attempt, position: str, fn: Callable[[Any], Any], val
     unassigned = iter(remaining)
     return [
         index_by_branch[branch_index] if branch_index in index_by_branch else next(unassigned)
-        for branch_index in range(len(items))
+        for branch_index in range(len(item_calls))
     ]
 
 
@@ -121,7 +125,7 @@ def _closest_item(
     if len(best_indexes) == 1:
         return best_indexes[0]
     if branch_index in best_indexes and recorded.has_old_digest:
-        return branch_index  # the release that wrote the record used the set's own order
+        return branch_index  # old releases only: they used the set's own order
     text = f"At position {recorded.position}, the journal does not tell which item of a set it has; map over a list"
     attempt.stop_for_mismatch(Difference(recorded.position, recorded.description, "one of several objects", text, {}))
     raise Unwind
@@ -140,6 +144,8 @@ def _step_item(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _ItemC
         # With the same arguments, this is the record's item, even if the state that the step captures has changed.
         return max(MatchResult.CHANGED, identity.compare(recorded, in_place=True))
 
+    # Old releases only: their digests of the arguments, both bare and in a fingerprint with the digest of each
+    # argument.
     old_digests = arguments.old_digests if attempt.history.recorded else ()
     old_with_parts = (format_fingerprint(Fingerprint(digest, identity.fingerprint.parts)) for digest in old_digests)
     return _ItemCall((identity.digest, *old_digests, *old_with_parts), match_result, identity.is_fully_comparable)

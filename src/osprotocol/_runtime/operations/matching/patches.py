@@ -1,15 +1,23 @@
 """Implements `ctx.patched`, which lets new code branch on whether a run has already passed a line with the old code.
 
-A *patch* is a named change of a workflow. Its answer is True (take the new code) unless the journal shows that the run
-got past this position without the patch. A True answer is recorded, so that replays repeat it. The call uses the
-position of the branch's next operation without taking it, so adding or removing the call moves no other record.
+A *patch* is a named change of a workflow, and its *answer* is True to take the new code. The call uses the position of
+the branch's next operation without taking it, so adding or removing the call moves no other record.
 
 Several source lines may use one name, and must then agree. For example, one line adds a step, and a later line skips an
-old step. The later line must not answer True just because the run had not got that far before the deploy.
+old step. The later line must not answer True just because the run had not got that far before the deploy. So the first
+line *leads*, and answers by the *evidence* in the journal at its position:
 
-A False answer usually follows from the journal's later records. Where it would not, a marker keeps it False: `OldCode`
-after a crash that may have begun a step of the old code, and `DeclinedPatch` after a retry or to agree with another
-line.
+    evidence                                               answer   what is written
+    NEW_CODE: the patch is recorded there                  True     nothing
+    OLD_CODE: the run has got past without the patch       False    after a crash, the marker `OldCode`
+    NONE                                                   True     the patch, so that replays repeat the answer
+    NONE, but old code may have got past before a retry    False    the marker `DeclinedPatch`
+
+Any other line answers by the first three rows if that agrees with the leading line, and otherwise by
+`_follow_leading_line`.
+
+A False answer stays False because later records show that the run has got past, or because of `OldCode`.
+`DeclinedPatch` is no evidence: only `_follow_leading_line` reads it.
 """
 
 from __future__ import annotations
@@ -62,11 +70,14 @@ class Patch:
         Raises:
             Unwind: the lines with this name cannot agree, and the run has stopped.
         """
+        # The position that `branch.next_position()` would take.
         position = f"{branch.prefix}{branch.count + 1}"
         line = calling_line()
         evidence = self._evidence_at(attempt, position)
-        # A patch that was added after its new code was deployed has no record. `attempt.assumed` lets a replay check
-        # try such a patch as True, and `decline_patch` notes the candidates for that.
+        # Someone may have deployed the new code first, and wrapped it in `ctx.patched` only later. Runs in between took
+        # the new code without a record, and so get a mismatch. A replay check then tries again with the name in
+        # `attempt.assumed`, which is otherwise empty. `decline_patch` notes, in memory only, which names are worth
+        # trying.
         answer = evidence is not _PatchEvidence.OLD_CODE or self._name in attempt.assumed
         if not answer:
             attempt.cursor.decline_patch(self._name, position)
@@ -80,19 +91,22 @@ class Patch:
             if leading_answers != {answer}:
                 return self._follow_leading_line(attempt, position, line, leading_answers)
         if answer and evidence is not _PatchEvidence.NEW_CODE:
+            # The history does not see this pass's records by itself, and another line may ask at the same position.
             attempt.history.note_patch(position, self._name)
             attempt.journal.record(c.Entry(PATCH, position, self._name))
         return answer
 
     def _evidence_at(self, attempt: Attempt, position: str) -> _PatchEvidence:
-        """Return whether the run has taken the new or the old code at a position, as far as the history shows.
+        """Return whether the run has taken the new or the old code at a position. This may write a marker.
 
-        If a crashed worker may have begun a step of the old code there, this also records that the patch stays False.
+        If a crashed worker may have begun a step of the old code there, `OldCode` keeps the patch False. After a replay
+        check, `_engine/worker/mismatches.py` may write that marker too.
         """
         history = attempt.history
         if (position, self._name) in history.patches:
             return _PatchEvidence.NEW_CODE
         if history.crashes and attempt.crashes_at(position):
+            # Keep workers up to 0.3.0 away from the run. `mark` also updates `history.markers` for the next test.
             attempt.write_buffer.require_format(SAFE_RECOVERY)
             attempt.journal.mark(position, OldCode(self._name))
         if history.markers.has(position, OldCode(self._name)) or history.has_passed(position):
@@ -102,13 +116,17 @@ class Patch:
         return _PatchEvidence.NONE
 
     def _is_leading(self, line: SourceLine) -> bool:
-        """Return whether `line` is the leading line, or precedes it in the same function and so replaces it."""
+        """Return whether `line` is the leading line, or precedes it in the same function and so replaces it.
+
+        The latter happens in a loop whose first iteration has skipped the earlier line.
+        """
         first = self._leading_line or line
         return line.code is first.code and line.number <= first.number
 
     def _remember(self, line: SourceLine, branch: Branch, answer: bool) -> None:
         """Make `line` the leading line, and keep its answer for the other lines to agree with."""
         self._leading_line = line
+        # `base_prefix` identifies the branch. Unlike `prefix`, it does not change inside a `ctx.saga` block.
         for prefix in (branch.base_prefix, None):
             self._answers_by_prefix[prefix].append(answer)
 
@@ -117,15 +135,16 @@ class Patch:
     ) -> bool:
         """Return the answer for another line, whose own evidence disagrees with the `leading_answers`.
 
-        If the leading line has only answered False, this line follows it, and that is recorded. If it has answered
-        True, the run stops, because the run would mix old and new code.
+        1. Old releases only: if this line's True is recorded, repeat it. Up to 0.2.0, lines did not have to agree.
+        2. If the leading line has answered True, stop the run, because it would mix old and new code.
+        3. Otherwise answer False too, and write `DeclinedPatch`.
         """
         declined = DeclinedPatch(self._name)
-        # If this line has declined the patch here, a record at the same position is that of the leading line in the
-        # next iteration of a loop.
+        # A record beside a `DeclinedPatch` is not this line's own. The leading line has written it in the next
+        # iteration of a loop, with no operation in between, and so at the same position.
         is_recorded = (position, self._name) in attempt.history.patches
         if is_recorded and not attempt.history.markers.has(position, declined):
-            return True  # repeat the answer of a release up to 0.2.0, whose lines did not have to agree
+            return True
         if True in leading_answers:
             self._stop_for_disagreement(attempt, position, self._leading_line or line, line)
         attempt.journal.mark(position, declined)
@@ -135,17 +154,21 @@ class Patch:
         """Return whether code without this patch may have passed this point in an earlier attempt.
 
         A failed attempt may have completed further calls after its failure. The retry has removed their positions, so
-        `History.has_passed` misses them. The patch stays False until the code has reused those calls.
+        `History.has_passed` misses them. They are in `history.reusable` until the code makes them again, and the patch
+        stays False while any that other code has written is left.
         """
         history = attempt.history
         if self._name in history.earlier_patches:
             return False  # the earlier attempt already had the patch
+        # A retry replays the outcomes that it has kept. This is true once the code has also got an outcome of this
+        # attempt, whether new or replayed.
         is_past_kept_outcomes = attempt.journal.has_new_outcome or attempt.cursor.is_past_retry
         if not is_past_kept_outcomes:
             return False
         completed_calls = (
             record for record in history.reusable if record.kind in ("step", "child") and record.completed is not None
         )
+        # `code` is the version of the workflow's code.
         return any(record.code != attempt.claim.workflow.code for record in completed_calls)
 
     def _take_leading_answers(self, line: SourceLine, branch: Branch | None) -> set[bool]:

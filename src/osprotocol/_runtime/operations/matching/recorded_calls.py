@@ -1,10 +1,16 @@
 """The stages that all operations share before they do anything new: check the record, replay it, or reuse an old one.
 
-`Matcher` in `_runtime/calls/compare.py` only compares a call with the records. This module acts on the result. An
-operation first calls `check_recorded`, which stops the run with a *mismatch* if another call is recorded at its
-position. If the record has an outcome, `replay_outcome` delivers that in journal order. If there is no record,
-`take_reusable` looks among the *reusable* records: those of earlier attempts that a retry has removed from their
-positions. `load_or_stop` turns a stored value into its current type.
+`Matcher` in `_runtime/calls/compare.py` only compares a call with the records. This module acts on the result:
+
+1. Every operation calls `check_recorded`. Another call's record at its position is a *conflict*. Unless
+   `_settle_conflict` resolves that, the run stops with a *mismatch*, and waits for other code or a person.
+2. If the record has an outcome, `replay_outcome` delivers that in journal order.
+3. If there is no record, `take_reusable` looks among the *reusable* records: those of earlier attempts that a retry has
+   removed from their positions.
+4. `load_or_stop` turns the stored value into its current type.
+
+A *late patch* is a `ctx.patched` that was added after runs had already executed its new code. It answers False for lack
+of a record, which may explain a conflict. A replay check then tries the answer True; see `patches.py`.
 """
 
 from __future__ import annotations
@@ -52,16 +58,18 @@ def check_recorded(attempt: Attempt, position: str, call: OperationCall) -> Reco
     """
     matcher = attempt.matcher
     loose_matches_before = matcher.loose_match_count
+    # The result is None for a new call, a `Conflict`, or the matching record.
     comparison = matcher.compare(position, call)
     if comparison is None:
+        # After these crashes, it is unknown which steps had begun.
         if attempt.history.crashes:
             _stop_if_crashed(attempt, position, call)
         return None
     if isinstance(comparison, Conflict):
         return _settle_conflict(attempt, call, comparison)
     is_loose_match = matcher.loose_match_count > loose_matches_before
-    # A loose match has ignored an argument or a sleep's duration. If a patch was False only because it has no record,
-    # the patch's other path may match exactly. Treat this as a conflict, so that a replay check tries that path.
+    # A loose match has ignored an argument or a sleep's duration. The other path of a late patch may match exactly. So
+    # treat this as a conflict without differing arguments (None), and a replay check tries that path.
     if is_loose_match and attempt.may_have_late_patch():
         return _settle_conflict(attempt, call, Conflict(comparison, None, may_replace=True))
     return comparison
@@ -85,6 +93,7 @@ def _settle_conflict(attempt: Attempt, call: OperationCall, conflict: Conflict) 
     """
     recorded = conflict.recorded
     if _may_replace_now(attempt, conflict):
+        # The journal says only that this step was running. Workers up to 0.3.0 must not see it replaced.
         if recorded.is_interrupted:
             attempt.write_buffer.require_format(SAFE_RECOVERY)
         attempt.matcher.replace(recorded.position)
@@ -93,6 +102,8 @@ def _settle_conflict(attempt: Attempt, call: OperationCall, conflict: Conflict) 
     if not attempt.passes_over(difference):
         attempt.stop_for_mismatch(difference)
         raise Unwind
+    # Record the acceptance for this position too. The match is provisional, because the code may still make the
+    # recorded call itself.
     attempt.journal.record(c.Entry(ACCEPTED, recorded.position, call.name, call.digest))
     return attempt.matcher.match_provisionally(recorded)
 
@@ -156,6 +167,7 @@ def load_or_stop(
         raise Unwind from None
     if declared is not None and declared.has_classes:
         check_type_change(attempt, key, declared, expand_placeholder(cast(str, data)), value)
+    # A renamed optional key loads without an error, so warn of it, unless this same code has written the value.
     if declared is not None and declared.has_optional_keys:
         recorded = attempt.history.recorded.get(key)
         if recorded is None or not attempt.caller.has_written(recorded):
@@ -170,11 +182,14 @@ async def take_reusable(attempt: Attempt, branch: Branch, position: str, call: O
     """
     if not attempt.history.reusable:
         return None
+    # Reuse writes a record, so it waits for the end of the replay. It has no effect, and so needs no commit first.
     await attempt.pass_boundary(branch, durable=False)
     # The hosted code has departed from the earlier attempt. With the old approval, the step that was approved would be
     # executed a second time.
     if call.kind == "request" and host_of(position) in attempt.matcher.diverged_hosts:
         return None
+    # A request first looks for its answer at another position of its branch. Releases up to 0.2.0 did not, so the
+    # format keeps them away.
     reusable = attempt.matcher.take_moved_answer(position, call) if call.kind == "request" else None
     if reusable is not None:
         attempt.write_buffer.require_format(STABLE_REPLAY)
@@ -191,6 +206,7 @@ async def record_reused(attempt: Attempt, branch: Branch, position: str, reused:
     If the record has no outcome, nothing is written.
     """
     if attempt.caller.generated_values is not None:
+        # Matching tracks which UUIDs and random numbers the reused calls have depended on.
         attempt.caller.generated_values.note_reuse(position, reused)
     if reused.completed is None:
         return
@@ -201,7 +217,8 @@ async def record_reused(attempt: Attempt, branch: Branch, position: str, reused:
     outcome = reused.completed
     entry = c.Entry(outcome.type, position, reused.name, reused.stored_digest, None, outcome.value, title=outcome.title)
     # The call has lost a race before. Its outcome is available at once now, so it would beat a sleep that starts again.
-    # Wait until another branch wins and stops this one.
+    # Wait until another branch wins and stops this one; nothing else ends the bare `Wait`. `concede_race` is false if
+    # no other branch can win.
     if reused.details.lost_race and not branch.is_stopped and branch.concede_race():
         with suppress(BranchStopped):
             await attempt.scheduler.wait_on(branch, Wait())
@@ -210,6 +227,7 @@ async def record_reused(attempt: Attempt, branch: Branch, position: str, reused:
 
 
 def _note_reuse(attempt: Attempt, position: str, reused: Recorded) -> None:
+    """Remember that a record's outcome is reused, and warn if it is an old release's late, unverified result."""
     attempt.history.note_reuse(reused)
     attempt.local(ReusedRecords)[position] = reused
     if reused.is_unverified:

@@ -3,6 +3,9 @@
 `ask.py` replays, reuses or opens the request. This module adds what is special about an approval. It may show a
 *payload*, which approvers can change if the code passes ``edit=``; the code then receives the approved value.
 
+The *rules* are the options that say who decides, and until when. With *four eyes*, whoever edits the payload cannot
+approve it alone. An approval is *denied* if it has ended without being granted, by a rejection or otherwise.
+
 A deploy may change who has to approve. What happens to an existing decision depends on whether the journal has its
 outcome, on which code may have acted:
 
@@ -106,7 +109,7 @@ class _ApprovalCall(RequestCall):
     ) -> None:
         serialize: Callable[..., str | None] = approval_text
         if attempt.claim.state.is_from_first_release:
-            # Release 0.1 started the run. It did not sort sets, and its digest covers the payload's JSON.
+            # Old releases only: 0.1 started the run. It did not sort sets, and its digest covers the payload's JSON.
             serialize = partial(call_without_sorting, approval_text)
         role = "shown" if edit is None else "editable"  # whether the JSON is only displayed, or also read back
         self.payload_json = serialize(payload, "payload of wait_for_approval", role)
@@ -116,7 +119,7 @@ class _ApprovalCall(RequestCall):
         super().__init__(attempt, position, (message, payload), rules, config)
 
     def first_release_parts(self, rules: tuple[Any, ...]) -> tuple[Any, ...]:
-        """Return what release 0.1 digested for this call: the message, the payload's JSON and the first five rules."""
+        """Old releases only: return what 0.1 digested: the message, the payload's JSON and the first five rules."""
         return (self.prompt, self.payload_json and without_metadata(self.payload_json), *rules[:5])
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
@@ -136,6 +139,7 @@ class _ApprovalCall(RequestCall):
         approvers = (*self.config.approvers, *self.config.escalate_to)
         if not all(is_from_approver(vote, approvers) for vote in votes):
             return {"approvers": list(approvers)}
+        # `not_by` lists the people who must not decide.
         if any(involves(vote, self.config.not_by) for vote in votes):
             return {"not_by": list(self.config.not_by)}
         # People approved a different value from the one that this code would continue with.
@@ -183,6 +187,7 @@ class _ApprovalCall(RequestCall):
     def outcome_of(self, request: RequestState) -> str | None:
         """Return the JSON of the `Approval`; None if the type rejects the edited value, which reopens the request."""
         attempt = self.attempt
+        # The `answer` of an approval is its edited payload; None if nobody has edited it.
         if self.editable is not None and request.answer is not None and request.status == "approved":
             try:
                 value = self.editable.approved(request.answer)
@@ -194,6 +199,7 @@ class _ApprovalCall(RequestCall):
         approval = approval_of(request_of(request, attempt.claim.id, attempt.claim.workflow.name))
         metadata = metadata_of(payload_of(request))
         if self.editable is not None and self.editable.is_validated_twice:
+            # `approved_value` reads this note.
             metadata = metadata_for(notes_in(metadata) | {_AS_GIVEN_KEY: True})
         return approval.model_dump_json(by_alias=True, exclude_unset=True) + metadata
 
@@ -242,10 +248,10 @@ class _ApprovalCall(RequestCall):
         """Return what a request's votes decide under this call's rules: ``approved``, ``rejected``, or None."""
         config, votes = self.config, decode(request.responses)
         approvers = (*config.approvers, *config.escalate_to)
-        old_rules = parse_rules(request.rules)
-        new_rules = old_rules._replace(not_by=config.not_by, four_eyes=config.four_eyes)
+        stored_rules = parse_rules(request.rules)
+        new_rules = stored_rules._replace(not_by=config.not_by, four_eyes=config.four_eyes)
         recounted = request._replace(required=config.required_approvals, rules=encode_rules(new_rules))
-        if not old_rules.four_eyes:
+        if not stored_rules.four_eyes:
             # With four eyes, an edit needs a second approver. `required_approvals_of` waives that for a request that is
             # already approved, as an earlier release allowed. Do not waive it if four eyes are new to this request.
             recounted = recounted._replace(status="open")
@@ -269,7 +275,7 @@ async def ask_approval(
     `site` is where the code called `ctx.wait_for_approval`. If the approval is not granted, `unread_rejections.py`
     inspects that code to find out whether it ignores the decision.
     """
-    # Release 0.1 allowed more names, so its recorded requests are exempt. `ask` still checks a new request.
+    # Old releases only: 0.1 allowed more names, so its recorded requests are exempt. `ask` still checks a new request.
     if not attempt.claim.state.is_from_first_release:
         check_config(config)
     check_prompt(message, "message of wait_for_approval")
@@ -282,7 +288,7 @@ async def ask_approval(
 
 def _approval_in(outcome: str, call: _ApprovalCall) -> Approval:
     """Return the `Approval` in a stored outcome, with an editable payload loaded as its type."""
-    if call.is_from_first_release and call.editable is None:  # release 0.1 opened this request
+    if call.is_from_first_release and call.editable is None:  # old releases only: 0.1 opened this request
         from osprotocol._runtime.compat import first_release_approval
 
         return first_release_approval.approval_of(outcome)

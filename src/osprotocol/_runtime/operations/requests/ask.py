@@ -2,7 +2,11 @@
 
 Each of these operations opens a *request*, a stored question that stays open while the run is parked. A subclass of
 `RequestCall` says what is asked and what an answer means, and `ask` does the rest. The *outcome* is the JSON of the
-answer or expiry as the journal stores it.
+answer or expiry as the journal stores it. The *record* is what the journal has of a request, and a `RequestState` is its
+row in the store, which people's answers change. So a request can be closed before its record has an outcome.
+
+`_outcome_of` tries, in order: replay the recorded outcome, reuse that of an earlier attempt, and wait. Before the wait,
+`_find_earlier_request` decides whether a request has to be opened. `_AnswerWait` opens it and delivers the answer.
 
 A request can outlive the code that opened it. After a deploy, a changed call replaces the old request, unless that was
 already decided and the decision still stands. After `ctx.continue_with`, a request whose answer no code has seen is
@@ -123,6 +127,7 @@ class RequestCall(OperationCall):
         Changed rules count only while the request has no recorded outcome.
         """
         rules_digest = recorded.fingerprint.rules
+        # Old releases only: 0.1 stored no separate digest of the rules.
         if not rules_digest:
             return self._match_first_release(recorded)
         differences = self.arguments.differing(recorded.fingerprint)
@@ -144,8 +149,8 @@ class RequestCall(OperationCall):
     ) -> Iterable[str]:
         """Return the digests that a record with this call's rules may have.
 
-        There can be several, because releases up to 0.3.0 did not sort sets. `to_digested` maps the rules to the tuple
-        that is digested.
+        Old releases only: there can be several, because releases up to 0.3.0 did not sort sets. `to_digested` maps the
+        rules to the tuple that is digested.
         """
         read_rows = partial(
             self.attempt.journal.read, lambda *query: self.attempt.worker.store.loop_reader.rows(*query)
@@ -176,7 +181,7 @@ class RequestCall(OperationCall):
         return self.arguments.differing(recorded.fingerprint) is None
 
     def _match_first_release(self, recorded: Recorded) -> dict[str, Any] | None:
-        """Do what `differing` does for a record of release 0.1, and set `is_from_first_release` if the record matches.
+        """Old releases only: do what `differing` does for a record of 0.1, and set `is_from_first_release`.
 
         That release kept a single digest of text and rules, so a mismatch reports all parts.
         """
@@ -185,7 +190,7 @@ class RequestCall(OperationCall):
         return None if self.is_from_first_release else self.show()
 
     def first_release_parts(self, rules: tuple[Any, ...]) -> tuple[Any, ...]:
-        """Return the tuple that release 0.1 digested for this call, with text and rules together."""
+        """Old releases only: return the tuple that 0.1 digested for this call, with text and rules together."""
         return (*self.text, *rules)
 
     def show(self) -> dict[str, Any]:
@@ -195,7 +200,7 @@ class RequestCall(OperationCall):
         return _with_part_names(serialized_arguments(self.text, {}, None))
 
     def open_command(self, key: int) -> c.OpenRequest:
-        """Return the command that opens the request under the row key `key`."""
+        """Return the command that opens the request. `key` is the new request's number in the store."""
         raise NotImplementedError
 
     def before_opening(self) -> None:
@@ -269,6 +274,7 @@ async def ask(branch: Branch, call: RequestCall) -> str:
     """
     outcome = await _outcome_of(branch, call)
     if branch.is_stopped:  # another branch finished or failed while the outcome waited for its turn
+        # Note that no code has seen the answer.
         record_unread_answer(call.attempt.journal, call.position, call.attempt.stop_for_mismatch)
         call.on_branch_stopped(branch)
         raise BranchStopped
@@ -314,6 +320,7 @@ async def _pass_boundary(branch: Branch, call: RequestCall, recorded: Recorded |
     before it could do so.
     """
     try:
+        # Opening is itself a write behind all earlier ones, so it need not wait for their commit.
         await call.attempt.pass_boundary(branch, durable=False)
     except BranchStopped:
         if _is_unsettled(branch, call, recorded):
@@ -327,12 +334,14 @@ def _is_unsettled(branch: Branch, call: RequestCall, recorded: Recorded | None) 
     request = newest_request_in(call.attempt.claim.state, call.position)
     if request is not None and request.status == "open":
         return True
+    # The event that closed the request names the message, if one was consumed.
     closing_event = history.answered.get(call.position)
     has_consumed_message = closing_event is not None and "message" in decode(closing_event.value)
     if has_consumed_message:
         return True
     if recorded is None:
         return False
+    # The request must still be carried into the next chapter, or people's answer be marked as unused.
     return branch.ended_chapter is not None or history.closing_outcome_of(recorded) in DECIDED_BY_PEOPLE
 
 
@@ -358,6 +367,7 @@ async def _find_earlier_request(branch: Branch, call: RequestCall, recorded: Rec
     if recorded is not None:
         return _EarlierRequest(still_counts=True)
     attempt = call.attempt
+    # If there is one, `check_recorded` has allowed this call to replace it.
     other_record = attempt.history.recorded.get(call.position)
     if other_record is not None:
         if call.config is not None:
@@ -365,6 +375,7 @@ async def _find_earlier_request(branch: Branch, call: RequestCall, recorded: Rec
         replaced = await await_read(attempt, branch, partial(read_newest_request, attempt.claim.key, call.position))
         if replaced is not None:
             return _EarlierRequest(still_counts=call.is_settled_by(other_record, replaced), replaced=replaced)
+    # This takes the first carried request that asks the same, if there is one.
     return _EarlierRequest(carried=attempt.history.take_carried(call.continues))
 
 
@@ -446,6 +457,7 @@ def _note_answer_used(call: RequestCall) -> None:
     An answer gets that note if an earlier pass or run has ended without reading it.
     """
     attempt, state = call.attempt, call.attempt.claim.state
+    # `origin` is None unless the run is a retry or fork of another run.
     is_first_attempt = state.attempt <= 1 and state.origin is None
     is_for_people = call.config is not None
     if not is_for_people or is_first_attempt or call.position in attempt.matcher.replaced:

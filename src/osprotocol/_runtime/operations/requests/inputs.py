@@ -4,6 +4,9 @@ A person answers an *input*. A *message* is sent by a program to a *topic*, whic
 until a run consumes it. A *call* is a message whose sender waits for a reply (see `conversation.py`). `ask.py` replays,
 reuses or opens the request; the classes here build its command and validate its answer.
 
+A wait *consumes* the oldest message on its topic that the run has not consumed yet (`_store/messages.py`). If the code
+will not see that message, as after a lost race, the message is *put back*, and a later wait gets it.
+
 The journal stores the outcome as ``{"expired": false, "value": ...}``, or as ``{"expired": true}`` after a timeout.
 """
 
@@ -62,7 +65,8 @@ a type. A replay compares them with the current type, to notice a renamed field 
 def require_format_of_answer(attempt: Attempt, codec: Codec[Any], answer: str | bytes) -> None:
     """Raise the run's format if workers of earlier releases would read an answer differently than `codec` does."""
     attempt.write_buffer.require_format_of(answer)
-    # Release 0.3.0 ignores the classes in the type metadata. That matters if they select the member of a union.
+    # Old releases only: 0.3.0 ignores the classes in the type metadata (the provenance). That matters if they select
+    # the member of a union, whose classes then compete for the same JSON.
     if not codec.has_classes or not codec.prepare().declared_classes.competing_classes:
         return
     notes = notes_in(answer)
@@ -124,6 +128,7 @@ class _InputCall(RequestCall):
         answer = request.answer or "null"
         try:
             data = expand_placeholder(answer)
+            # This only validates. `_ask_value` loads the value for the code.
             self.codec.load(data)
         except InvalidValueError as error:
             self.reopen(request, error.problems)
@@ -135,6 +140,7 @@ class _InputCall(RequestCall):
             classes = self.codec.prepare().declared_classes
             read_as = encode([classes.checksum, classes.competing_classes, classes.keys_by_class])
             head = f'{{"{_READ_AS_FIELD}":{read_as},{head.removeprefix("{")}'  # inserts it as the first field
+        # The answer is appended as text, which keeps its type metadata, or its placeholder if it is large.
         return with_last_field(head, answer)
 
     def check_receiving_type(self, outcome: str, read_as: list[Any] | None, value: Any) -> None:
@@ -146,8 +152,8 @@ class _InputCall(RequestCall):
             value: the answer as the current type has loaded it.
         """
         recorded = self.attempt.history.recorded.get(self.position)
-        # Earlier releases kept only a digest of the rules, which include the schema. If that is the same, so is the
-        # type.
+        # Old releases only: they kept just a digest of the rules, which include the schema. If that is the same, so is
+        # the type.
         if read_as is None and recorded and recorded.fingerprint.rules == arguments_digest(self.rules, {}):
             return
         data = value_in(outcome, "value")
@@ -212,6 +218,7 @@ class _MessageCall(_InputCall):
             return differences
         state = self.attempt.claim.state
         _, message_key = self.text
+        # `key_root_id` is the run's id, or in a retry that of its source.
         has_default_key = message_key == state.key_root_id
         is_fork = state.key_root_id != state.seed  # a fork has its own keys, but keeps the seed of its source
         return None if has_default_key and is_fork else differences
@@ -231,6 +238,7 @@ class _MessageCall(_InputCall):
         """Open the wait, and give it the oldest stored message that the run has not consumed, if there is one."""
         attempt, history, cursors = self.attempt, self.attempt.history, self.attempt.local(_MessageCursors)
         last_consumed = cursors.by_topic.get(command.topic or "", 0)
+        # The run has never waited at this position, so there is no message to put back.
         is_first = not history.retry_event_number and self.position not in history.recorded
         # A retry puts back the message that the run consumed here before.
         has_put_back = messages.wait_for(transaction, attempt.claim.key, command, last_consumed, is_first=is_first)
@@ -239,6 +247,7 @@ class _MessageCall(_InputCall):
         self.message_cursors = cursors.by_topic
 
     def before_delivery(self, request: RequestState, moment: Moment) -> None:
+        """Move the topic's cursor to the delivered message. `moment.message` is its number, or 0 for an expiry."""
         if self.message_cursors is not None and request.topic is not None and moment.message:
             self.message_cursors[request.topic] = moment.message  # messages are delivered in order
 
@@ -267,9 +276,11 @@ class _WaitForCall(_MessageCall):
     """One call of `ctx.wait_for_call`. Its outcome also has the message's number, to which the reply is addressed."""
 
     def before_opening(self) -> None:
+        # Keep workers up to 0.2.0 away from the run.
         self.attempt.write_buffer.require_format(STABLE_REPLAY)
 
     def outcome_prefix(self) -> str:
+        # The event that closed the request has the number of the consumed message.
         number = decode(self.attempt.history.answered[self.position].value)["message"]
         return f'{{"expired":false,"message":{number},"value":'
 
@@ -298,16 +309,19 @@ async def ask_input(attempt: Attempt, branch: Branch, prompt: str, type: Any, co
 
 
 async def ask_message(
-    attempt: Attempt, branch: Branch, name: str, type: Any, key: str | None, timeout: float | timedelta | None
+    attempt: Attempt, branch: Branch, name: str, type: Any, message_key: str | None, timeout: float | timedelta | None
 ) -> Any:
     """Wait for a message at the branch's next position, and return its value as `type`.
 
-    Without a `key`, this waits for a message that is addressed to the run itself.
+    Without a `message_key`, this waits for a message that is addressed to the run itself.
     """
     codec: Codec[Any] = Codec(type, f"message {name!r}")
     codec.prepare()
     timeout_ms = span_ms(timeout, "wait_for_message.timeout", least=1)
-    text = check_name(name, "message name"), attempt.claim.state.key_root_id if key is None else str(key)
+    text = (
+        check_name(name, "message name"),
+        attempt.claim.state.key_root_id if message_key is None else str(message_key),
+    )
     return await _ask_value(branch, _MessageCall(attempt, branch.next_position(), text, codec, timeout_ms))
 
 
@@ -316,6 +330,7 @@ async def ask_call(attempt: Attempt, branch: Branch, name: str, type: Any, timeo
     codec: Codec[Any] = Codec(type, f"call {name!r}")
     codec.prepare()
     timeout_ms = span_ms(timeout, "wait_for_call.timeout", least=1)
+    # The suffix keeps calls apart from messages of the same name. A call is always addressed to the run itself.
     text = check_name(name, "call name") + calls.SUFFIX, attempt.claim.state.key_root_id
     return await _ask_value(branch, _WaitForCall(attempt, branch.next_position(), text, codec, timeout_ms))
 
@@ -334,6 +349,7 @@ async def _ask_value(branch: Branch, call: _InputCall) -> Any:
         error = InputExpiredError(outcome.get(FAILED_RUN_FIELD, attempt.claim.id), prompt, call.timeout_ms)
         if call.is_from_first_release:
             first_release.restore_error_text(error)
+        # The position tells a retry which operation to repeat.
         error.__osp_position__ = call.position  # type: ignore[attr-defined]
         raise error
     loaded = load_or_stop(attempt, call.position, f"answer to {prompt!r}", call.load, outcome_json)
