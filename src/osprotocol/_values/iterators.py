@@ -1,12 +1,15 @@
 """Reads iterators that may be endless, in bounded memory.
 
 A step may return a generator, whose items must be collected before they can be stored. ``list(generator)`` would
-exhaust the memory if the generator never ends. `IteratorBudget.drain` reads in batches instead, holds the items
-compressed where it can, and raises as soon as a size limit is exceeded. `serialization/codec.py` makes one
-`IteratorBudget` for each value.
+exhaust the memory if the generator never ends. `serialization/codec.py` therefore makes one `IteratorBudget` for each
+value, and calls its `drain` for each iterator in the value. `drain` works in three stages:
 
-The *kind* of a class, such as "atom" (immutable, without parts) or "record" (a model or dataclass), is defined in
-`inspection/kinds.py`.
+1. It reads a *batch* of items.
+2. It *holds* the batch, compressed where it can, and raises if a size limit is exceeded.
+3. When the iterator has ended within the limits, it rebuilds all batches into one list.
+
+*Plain data* consists of JSON's own classes and tuples. An *atom* is immutable and has no parts, and a *record* is a
+model, a dataclass or the like. A *column* is a list of values with the same role, such as one field of all items.
 """
 
 from __future__ import annotations
@@ -77,7 +80,8 @@ class IteratorBudget:
     Each batch of items is held in one of three ways, which `_hold` chooses:
 
         batch                                   held         counts toward
-        the first objects (not plain data)      unchanged    nothing, up to half of ``ITERATOR_BYTES``
+        not plain data, while such batches      unchanged    nothing: it is *exempt*
+        total under half of ``ITERATOR_BYTES``
         anything else that has a JSON form      compressed   `limit_name` by its JSON, ``ITERATOR_BYTES`` by its memory
         the rest                                unchanged    ``ITERATOR_BYTES``
 
@@ -89,8 +93,7 @@ class IteratorBudget:
         error: the exception that an iterator raised during validation, or None. Pydantic keeps only its text, so the
             validator saves it here for the codec to raise.
         _json_bytes: the length of the JSON of the batches that were compressed. It counts toward `limit_name`.
-        _exempt_bytes: the estimated memory of the first objects, which are held unchanged and count toward no
-            limit.
+        _exempt_bytes: the estimated memory of the exempt batches.
         _memory_bytes: the estimated memory of everything else that is held. It counts toward ``ITERATOR_BYTES``.
     """
 
@@ -118,6 +121,8 @@ class IteratorBudget:
             bytes_before = self._counted_bytes()
             # The garbage collector is paused, because compressing creates many objects and no cycles to collect.
             batches.append(with_gc_paused(self._hold, batch))
+            # Small items are read in large batches for speed, and large items in small batches so that a limit is
+            # noticed early.
             is_small = self._counted_bytes() - bytes_before < _TARGET_BATCH_BYTES
             batch_size = min(2 * batch_size, _MAX_BATCH_ITEMS) if is_small else max(batch_size // 2, 1)
         items = list(chain.from_iterable(batches))
@@ -129,12 +134,7 @@ class IteratorBudget:
         return self._json_bytes + self._exempt_bytes + self._memory_bytes
 
     def _hold(self, batch: list[Any]) -> Iterable[Any]:
-        """Count a batch toward the limits, and return an iterable that yields its items later.
-
-        Batches with objects other than plain data are held unchanged until they fill half of ``ITERATOR_BYTES``. All
-        other batches count by the length of their JSON, and are compressed. A batch that cannot be written as JSON is
-        held unchanged, and counts by its memory.
-        """
+        """Count a batch toward the limits as the class's table says, and return an iterable over its items."""
         classes = classes_in(batch)
         if self._exempt_bytes < limits.ITERATOR_BYTES // 2 and not classes <= _PLAIN_CLASSES:
             self._exempt_bytes += _estimate_memory(batch)
@@ -144,6 +144,7 @@ class IteratorBudget:
                 # In the JSON of the whole list, one comma replaces the two brackets of a batch.
                 self._json_bytes += len(to_json(batch, by_alias=False, fallback=_smallest_substitute)) - 1
                 self._check_limit(self._value_name, self._json_bytes, self._limit_name)
+                # No container encloses the batch, so there are no ancestors yet.
                 return self._hold_compressed(batch, frozenset())
         return self._hold_uncompressed(batch)
 
@@ -157,7 +158,7 @@ class IteratorBudget:
 
         Args:
             values: the items of a batch, or one column of their parts.
-            ancestor_ids: the addresses of the containers that hold these values, to detect cycles.
+            ancestor_ids: the addresses (`object_id`) of the containers that hold these values, to detect cycles.
         """
         classes: list[Any] = list(set(map(type, values)))
         if SCALARS.issuperset(classes):
@@ -196,12 +197,15 @@ class IteratorBudget:
         # Collections, including named tuples, become a column of all their items and a column of their lengths.
         if cls in (list, tuple, set, frozenset) or (issubclass(cls, tuple) and hasattr(cls, "_make")):
             constructor = getattr(cls, "_make", cls)
+            # For example, ``[(1, 2), (3,)]`` is held as the items ``[1, 2, 3]`` and the lengths ``[2, 1]``.
             return map(constructor, _split(pack(flatten(values)), pack(list(map(len, values)))))
         # Dicts that all have the same keys get a column for each key.
         if cls is dict and (table := DictTable(values)).names:
             rows = zip(*[pack(column) for _, column in table.columns()], strict=True)
+            # For each row of values: ``dict(zip(names, row))``.
             return map(dict, map(zip, repeat(table.names), rows))
         if cls is dict:
+            # Other dicts become a column of all keys, a column of all values, and a column of lengths.
             pairs = zip(pack(flatten(values)), pack(flatten(map(dict.values, values))), strict=True)
             return map(dict, _split(pairs, pack(list(map(len, values)))))
         if cls is bytes:
@@ -250,7 +254,10 @@ def _estimate_memory(values: list[Any]) -> int:
 
 
 def _smallest_substitute(value: Any) -> Any:
-    """Return a substitute for a value that pydantic cannot write, whose JSON is no longer than the real one."""
+    """Return a substitute for a value that pydantic cannot write, whose JSON is no longer than the real one.
+
+    The JSON is only measured. An underestimate cannot reject a value that fits the limit.
+    """
     return dict(parts_of(value)) if kind_of(value) == "record" else 0
 
 

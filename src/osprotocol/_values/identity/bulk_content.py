@@ -1,18 +1,19 @@
 """Reads long lists and dicts for a digest much faster than `ContentReader` does, with exactly the same result.
 
-`ContentReader` turns a value into JSON data, and records facts about its parts in `types` and `keys`, with a Python
-call for each part. This module works on *columns* instead: many values side by side, such as one field of all rows,
-which compiled functions like `map` process together. Anything that does not fit in columns raises `NotColumnarError`,
-and is then read item by item.
+`ContentReader` (`content.py`) makes a Python call for each part of a value. It returns the value's *content*, the JSON
+data that stands for it, and collects *facts* as (path, description): classes and other details in `types`, and the keys
+of dicts in `keys`. A *path* is a nested pair (path of the parent, key), with None for the root.
 
-A digest needs only the `repr` of each (path, description) fact, which is called a *line* here, so the lines are built
-directly as strings. Any change to `ContentReader` must be mirrored here; `tests/values/test_columns.py` checks that the
-two agree.
+`BulkContentReader` instead hands each long container to a `_ColumnReader`. That works on *columns*: many values side by
+side, such as one field of all rows, which compiled functions like `map` process together. If anything does not fit, it
+raises `NotColumnarError`, and the container is read item by item.
 
-A value's *content* is the JSON data that stands for it. A *path* is a nested pair (path of the parent, key), with None
-for the root. So a tuple at ``value[0]`` has the line ``((None, 0), 'tuple')``. `types` has the facts that JSON omits,
-such as classes, and `keys` has the keys of the dicts outside of records. `content.py` defines both, and
-`inspection/kinds.py` defines *records* (models, dataclasses) and *atoms* (immutable values without parts).
+A digest needs only the `repr` of each fact, called a *line* here, so `_ColumnReader` builds the lines directly as
+strings. A tuple at ``value[0]`` has the line ``((None, 0), 'tuple')``.
+
+Any change to `ContentReader` must be mirrored here; `tests/values/test_columns.py` checks that the two agree. A
+*record* is a model or dataclass, an *atom* is an immutable value without parts, and an *address* is an object's
+`object_id`.
 """
 
 from __future__ import annotations
@@ -79,6 +80,7 @@ class BulkContentReader(ContentReader):
             reader, parent_path = _ColumnReader(), repr(path)
             try:
                 paths = [f"({parent_path}, {key!r})" for key in keys]
+                # This calls ``reader.read(values, paths, ancestor_ids, in_record)``.
                 contents = columns.with_gc_paused(
                     reader.read, list(items), paths, (self._ancestor_ids,), self._record_depth > 0
                 )
@@ -93,7 +95,10 @@ class BulkContentReader(ContentReader):
 
 
 class ParsedJsonReader(BulkContentReader):
-    """A reader for values that were just parsed from JSON, and so are their own content. It collects no `keys`."""
+    """A reader for the arguments of a task, which were just parsed from JSON and so are their own content.
+
+    It collects no facts, not even `keys`.
+    """
 
     __slots__ = ()
 
@@ -152,6 +157,7 @@ class _ColumnReader:
         ancestor_ids = (*ancestor_ids, ids)
         if cls is dict:
             return self._read_dicts(DictTable(values), paths, ancestor_ids, in_record)
+        # As in `ContentReader.read`, every class except `list` and `dict` gets a line.
         if cls is not list:
             self.types += _lines(paths, cls.__name__)
         if cls is list or cls is tuple:
@@ -179,6 +185,7 @@ class _ColumnReader:
     def _read_sequences(
         self, values: list[Any], paths: list[str], ancestor_ids: tuple[set[int], ...], in_record: bool
     ) -> list[Any]:
+        """Return the content of each list or tuple, by reading the items of all of them as one column."""
         if hold_only_scalars(values):
             return values if type(values[0]) is list else list(map(list, values))
         sizes = list(map(len, values))
@@ -189,6 +196,7 @@ class _ColumnReader:
         self, table: DictTable, paths: list[str], ancestor_ids: tuple[set[int], ...], in_record: bool
     ) -> list[Any]:
         """Add a line with the sorted keys of each non-empty dict, and return the content of each dict."""
+        # As in `ContentReader._read_mapping`, the keys of a dict inside a record count among the types.
         lines = self.types if in_record else self.keys
         if table.names:  # All dicts have the same keys.
             lines += _lines(paths, repr(sorted(table.names)))
@@ -217,15 +225,18 @@ class _ColumnReader:
                     f"({path}, {key!r})" for path, key in zip(table.align_with_column(paths), keys, strict=True)
                 ]
                 contents = self.read(values, field_paths, ancestor_ids, in_record)
+                # For each value in the column: ``row[key] = content``.
                 exhaust(map(setitem, table.align_with_column(rows), keys, contents))
         return rows
 
     def _read_atoms(self, cls: type, values: list[Any], paths: list[str]) -> list[Any]:
+        """Add a line for each atom of the class `cls`, and return the content of each atom."""
         if cls not in _JSON_ATOMS:
             return self._read_distinct(values, paths)
         if cls is datetime or cls is time:
-            texts = [f"{cls.__name__} {getattr(value.tzinfo, 'key', '')} {value.fold}" for value in values]
-            self.types += [f"({path}, {text!r})" for path, text in zip(paths, texts, strict=True)]
+            # This description must equal that of `_describe_type` in `content.py`.
+            descriptions = [f"{cls.__name__} {getattr(value.tzinfo, 'key', '')} {value.fold}" for value in values]
+            self.types += [f"({path}, {description!r})" for path, description in zip(paths, descriptions, strict=True)]
         else:
             self.types += _lines(paths, cls.__name__)
         try:
@@ -239,18 +250,23 @@ class _ColumnReader:
         reader = ContentReader(is_portable=True)
         addresses = list(map(object_id, values))
         value_by_address = dict(zip(addresses, values, strict=True))
-        contents = {address: reader.read(value) for address, value in value_by_address.items()}
+        content_by_address = {address: reader.read(value) for address, value in value_by_address.items()}
         # The result for such a value depends on `is_portable`, which this class does not know.
         if reader.has_legacy_digest:
             raise NotColumnarError
         # The value of an enum member can have parts of its own, whose facts would need their real paths.
-        if len(reader.types) != len(contents) or reader.keys or reader.live:
+        if len(reader.types) != len(content_by_address) or reader.keys or reader.live:
             raise NotColumnarError
-        # Each distinct value has added exactly one fact, so the facts are in the order of `contents`.
-        texts = {address: repr(text) for address, (_, text) in zip(contents, reader.types, strict=True)}
-        self.types += [f"({path}, {texts[address]})" for path, address in zip(paths, addresses, strict=True)]
+        # Each distinct value has added exactly one fact, so the facts are in the order of `content_by_address`.
+        description_by_address = {
+            address: repr(description)
+            for address, (_, description) in zip(content_by_address, reader.types, strict=True)
+        }
+        self.types += [
+            f"({path}, {description_by_address[address]})" for path, address in zip(paths, addresses, strict=True)
+        ]
         self.has_secret |= reader.has_secret
-        return list(map(contents.__getitem__, addresses))
+        return list(map(content_by_address.__getitem__, addresses))
 
 
 def _sorted_members(sets: list[Any]) -> list[Any]:

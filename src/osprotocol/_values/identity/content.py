@@ -1,14 +1,20 @@
 """Reduces any Python value to its *content*: JSON data that is the same for equal values in every process.
 
-A replay recognizes a call by a digest of its arguments, which can be any objects. `ContentReader` converts them without
-consuming or changing them. It also collects what the JSON data leaves out, such as classes and time zones, which goes
-into separate digests. Journals have all of these digests, so the output for a given value must not change.
+A replay recognizes a call by a digest of its arguments, which can be any objects. `_runtime/calls/arguments.py` passes
+each argument to `ContentReader.read`, and hashes the `canonical_json` of the content. What the content leaves out, such
+as classes and time zones, the reader collects as *facts*, which go into separate digests. For example:
 
-`inspection/kinds.py` sorts values into kinds. An *atom* is immutable and has no parts, such as a date. A *record* has
-named fields, such as a model or dataclass. A *live* value is not data: an iterator, a callable or any other object,
-such as a client.
+    value      {"due": (1, date(2020, 1, 2))}
+    content    {"due": [1, "2020-01-02"]}
+    types      "tuple" at due, and "date" at due[1]
+    keys       "['due']" at the root
 
-`bulk_content.py` reads long containers faster, and must change together with this module.
+Journals have all of these digests, so the output for a given value must not change. `bulk_content.py` reads long
+containers faster, and must change together with this module.
+
+`read` dispatches on the *kinds* of `inspection/kinds.py`. The *parts* of a value are its items or fields. An *atom* is
+immutable and has no parts, such as a date. A *record* has named fields, such as a model or dataclass. A *live* value is
+not data: an iterator, a callable or any other object, such as a client. Reading never consumes or changes a value.
 """
 
 from __future__ import annotations
@@ -41,7 +47,7 @@ NEWER_FIELDS: dict[tuple[str, str], tuple[str, ...]] = {
     ("osprotocol.protocol.run", "RunOptions"): tuple(NEWER_OPTIONS),
     ("osprotocol.protocol.snapshot", "RunSnapshot"): ("queue", "retrying", "excerpt"),
 }
-"""The fields that our own records have gained since release 0.2.0, by module and class.
+"""Old releases only: the fields that our own records have gained since release 0.2.0, by module and class.
 
 They are left out of the content unless they are set, so that older digests still match.
 """
@@ -63,6 +69,7 @@ class ContentReader:
         limit: the maximum number of parts to read.
         for_people: produce data for display, which names the class of a live value and the shape of an array.
         is_portable: leave out what depends on the version of Python or of a library, such as how a frame is stored.
+            The digests of today's arguments use True; False reads a value as release 0.2.0 did.
 
     Attributes:
         types: (path, description) for each fact that tells values with the same JSON apart, such as a class, a time
@@ -131,8 +138,10 @@ class ContentReader:
         value_address = object_id(value)
         if value_address in self._ancestor_ids or len(self._ancestor_ids) > 2 * limits.JSON_DEPTH:
             self.is_cut |= value_address not in self._ancestor_ids  # a cycle leaves nothing unread
+            # This marker stands for a container that encloses itself, or is nested too deeply.
             return "…"
         if cls is not list and cls is not dict:
+            # The content itself shows a plain list or dict, so only other classes need a fact.
             self.types.append((path, cls.__name__ if kind == "record" else _describe_type(value)))
         self._ancestor_ids.add(value_address)
         try:
@@ -160,18 +169,21 @@ class ContentReader:
         return [self.read(item, (path, key)) for item, key in zip(items, keys, strict=False)]
 
     def _read_set(self, items: Any, path: Path) -> list[Any]:
+        """Return the content of a set's members, sorted by their JSON. A member's key in a path is the empty string."""
         self._charge(len(items))
         return sorted(
             (self.read(item, (path, "")) for item in items), key=lambda member: json.dumps(member, sort_keys=True)
         )
 
     def _read_mapping(self, mapping: Any, path: Path) -> dict[str, Any]:
+        """Return the content of a mapping, whose keys all become strings, and add the fact that lists those strings."""
         self._charge(len(mapping) / _SCALARS_PER_PART)
         content: dict[str, Any] = {}
         # A long dict with string keys takes a faster path to the same result.
         if type(mapping) is dict and len(mapping) >= MIN_BULK_ITEMS and {str}.issuperset(map(type, mapping)):
             content = mapping.copy()
             if not SCALARS.issuperset(map(type, content.values())):
+                # Iterating over the dict supplies its keys, both for the paths and for the new dict.
                 content = dict(zip(content, self._read_items(content.values(), content, path), strict=True))
         else:
             for key, child in mapping.items():
@@ -187,12 +199,15 @@ class ContentReader:
     def _read_key(self, key: Any, path: Path) -> str:
         """Return the text for a mapping's key that is not a `str`, and record the key's class in `types`."""
         self.types.append((path, f"key {type(key).__name__}"))
+        # This call also collects the facts about the key, even where its result is not used.
         content = self.read(key, (path, ""))
+        # The `str` of an IP address can depend on the version of Python; its content does not (see `_portable_text`).
         if self.is_portable and type(key).__module__ == "ipaddress":
             return str(content)
         return str(key) if kind_of(key) == "atom" else canonical_json(content).decode("utf-8", "surrogatepass")
 
     def _read_record(self, record: Any, path: Path) -> dict[str, Any]:
+        """Return a record's fields as a dict. For a model, also note its private attributes and its set fields."""
         fields, cls = fields_of(record), type(record)
         for name in NEWER_FIELDS.get((cls.__module__, cls.__name__), ()):
             if fields.get(name) in (None, ()):
@@ -219,6 +234,7 @@ class ContentReader:
         if self._for_people:
             return f"<{type(array).__name__} of shape {array.shape if hasattr(array, 'shape') else (len(array),)}>"
         self.has_array = True
+        # `portable_parts` is None for a numpy array that has no separate portable form, such as an array of numbers.
         if self.is_portable and (parts := portable_parts(array)) is not None:
             self.has_legacy_digest = True
             self.types[-1] = (path, "cells")  # replaces the class, which `read` has just recorded
@@ -228,6 +244,7 @@ class ContentReader:
         return f"<array {digest(canonical_json(self._read_sequence(parts, path)))}>"
 
     def _read_atom(self, atom: Any, path: Path) -> Any:
+        """Return the content of an atom, and add the fact that names its class. Most atoms get pydantic's JSON."""
         self.types.append((path, _describe_type(atom)))
         library = type(atom).__module__.partition(".")[0]
         if isinstance(atom, Enum):
@@ -236,10 +253,10 @@ class ContentReader:
             return _bytes_content(atom)
         if isinstance(atom, Document):
             return repr(atom)  # the repr of a file includes the digest of its content
-        if self.is_portable and (portable := _portable_text(atom, library)) is not None:
+        if self.is_portable and (portable_text := _portable_text(atom, library)) is not None:
             self.has_legacy_digest = True
             self.types[-1] = (path, type(atom).__name__)  # replaces the description from above
-            return portable
+            return portable_text
         if library == "pandas":
             return str(atom)  # keeps the nanoseconds, which JSON would drop
         if library == "numpy":
@@ -265,6 +282,7 @@ _READER_BY_KIND = {
 
 def _numpy_content(atom: Any) -> Any:
     """Return a numpy boolean, integer, float or string as Python's own; any other scalar, or a dtype, as its text."""
+    # The dtype kinds are: b boolean, i integer, u unsigned integer, f float, U string.
     if atom.shape == () and hasattr(atom, "item") and atom.dtype.kind in "biufU":
         plain = atom.item()
         if plain is not None and type(plain) in SCALARS:
@@ -274,7 +292,8 @@ def _numpy_content(atom: Any) -> Any:
 
 def _portable_text(atom: Any, library: str) -> str | None:
     """Return a version-independent text for an atom whose usual text or type depends on a version; otherwise None."""
-    if library == "ipaddress" and (match := _MAPPED_ADDRESS.search(str(atom))):  # older Pythons use hex
+    # Newer Pythons print ::ffff:1.2.3.4 where older ones print ::ffff:102:304. The older form is the portable one.
+    if library == "ipaddress" and (match := _MAPPED_ADDRESS.search(str(atom))):
         number = int.from_bytes(map(int, match.groups()))
         return _MAPPED_ADDRESS.sub(f"{number >> 16:x}:{number & 0xFFFF:x}", str(atom))
     if library == "pandas" and (zone := zone_name_of(getattr(atom, "tzinfo", None))):

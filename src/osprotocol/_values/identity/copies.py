@@ -1,12 +1,19 @@
 """Deep-copies the data in a value, and shares everything else, such as a client or a lock, with the copy.
 
 A step gets copies of its arguments, because a replay would not repeat its changes to the originals. `copy.deepcopy`
-would fail on locks and duplicate clients. `inspection/kinds.py` says what is data: containers, *records* (models,
-dataclasses and the like), buffers and arrays are copied, while immutable *atoms* and `LIVE_KINDS` objects are shared.
+would fail on locks and duplicate clients. `Copier.copy` decides by the value's kind (`inspection/kinds.py`):
 
-For speed, containers with at least `MIN_BULK_ITEMS` items are copied by *columns*: all values of one class together,
-with compiled functions like `map`. Both ways must have the same result. `exhaust(map(f, ...))` is a loop that calls `f`
-in compiled code; `inspection/columns.py` has that and the other tools for columns.
+    atom (immutable, such as a date)              shared
+    iterator, callable, other object              shared; these are the `LIVE_KINDS`
+    container, buffer, array                      copied
+    record (a model, a dataclass or the like)     copied
+
+A mutable object is copied in three stages: make a shallow copy, the *clone*; remember the clone, so that cycles and
+shared references find it; and replace its parts with their copies.
+
+For speed, a list or dict with at least `MIN_BULK_ITEMS` items goes through `_copy_column`, which copies all values of
+one class together, with compiled functions like `map`. Both ways must have the same result. A *column* is such a list
+of values, and ``exhaust(map(f, ...))`` is a loop that calls `f` in compiled code (`inspection/columns.py`).
 """
 
 from __future__ import annotations
@@ -107,7 +114,11 @@ class Copier:
         return columns.with_gc_paused(columns.map_by_class, self._copy_same_class, values)
 
     def _copy_same_class(self, cls: type, values: list[Any]) -> list[Any]:
-        """Copy values that all have the class `cls`. Many lists, dicts, sets or plain records are copied together."""
+        """Return copies of values that all have the class `cls`, in order. `map_by_class` calls this for each class.
+
+        Many lists, dicts, sets or plain records (see `_are_plain_records`) are copied together, and all others one by
+        one.
+        """
         kind = kind_of_class(cls)
         if kind == "atom" or kind in LIVE_KINDS:
             return values
@@ -116,25 +127,27 @@ class Copier:
         )
         if not can_copy_together:
             return self._copy_tuples(values) if cls is tuple else list(map(self.copy, values))
-        ids, copy_by_address = list(map(object_id, values)), self._copy_by_address
+        addresses, copy_by_address = list(map(object_id, values)), self._copy_by_address
         # Some values occur twice or were copied before. Copy each of the others once, and then look all of them up.
-        if len(set(ids)) < len(ids) or not copy_by_address.keys().isdisjoint(ids):
+        if len(set(addresses)) < len(addresses) or not copy_by_address.keys().isdisjoint(addresses):
             uncopied = {
-                address: value for address, value in zip(ids, values, strict=True) if address not in copy_by_address
+                address: value
+                for address, value in zip(addresses, values, strict=True)
+                if address not in copy_by_address
             }
             self._copy_same_class(cls, list(uncopied.values()))
-            return list(map(copy_by_address.__getitem__, ids))
+            return list(map(copy_by_address.__getitem__, addresses))
         # Make shallow copies and remember them first, because their parts may refer to them. Then copy the parts.
         clones = list(map(cls.copy, values)) if kind != "record" else _shallow_records(cls, values)  # type: ignore[attr-defined]
-        copy_by_address.update(zip(ids, clones, strict=True))
+        copy_by_address.update(zip(addresses, clones, strict=True))
         self._originals += values
         if kind == "record":
             self._fill_records(cls, values, clones)
         elif cls is dict:
             self._copy_values(columns.DictTable(clones))
         elif cls is list and not columns.hold_only_scalars(clones):
-            lists = columns.unflatten(self._copy_column(columns.flatten(clones)), map(len, clones))
-            exhaust(map(setitem, clones, repeat(slice(None)), lists))  # clone[:] = items, for each clone
+            copied_items = columns.unflatten(self._copy_column(columns.flatten(clones)), map(len, clones))
+            exhaust(map(setitem, clones, repeat(slice(None)), copied_items))  # clone[:] = items, for each clone
         return clones
 
     def _fill_records(self, cls: type, records: list[Any], clones: list[Any]) -> None:
@@ -145,6 +158,7 @@ class Copier:
                 slot_values = self._copy_column(list(map(attrgetter(slot.name), records)))
                 exhaust(map(object.__setattr__, clones, repeat(slot.name), slot_values))
             return
+        # `of_records` says that the keys are field names, which spares checking that they are strings.
         self._copy_values(columns.DictTable(list(map(DICT_OF, clones)), of_records=True))
         if issubclass(cls, BaseModel) and (extras := list(filter(None, map(EXTRA_OF, clones)))):
             self._copy_values(columns.DictTable(extras))
@@ -159,19 +173,24 @@ class Copier:
             if not SCALARS.issuperset(map(type, values)):
                 copies = self._copy_column(values)
                 if copies is not values:
+                    # For each value in the column: ``its_dict[key] = its_copy``.
                     exhaust(map(setitem, table.align_with_column(table.dicts), keys, copies))
 
     def _copy_model(self, model: BaseModel) -> BaseModel:
+        """Copy a pydantic model with its fields, extra fields and private attributes, without validating it."""
         clone: BaseModel = self._remember(model, model.__copy__())
-        for parts in (clone.__dict__, clone.__pydantic_extra__, clone.__pydantic_private__):
-            if parts:
-                parts.update({name: self.copy(part) for name, part in parts.items() if type(part) not in SCALARS})
+        for part_by_name in (clone.__dict__, clone.__pydantic_extra__, clone.__pydantic_private__):
+            if part_by_name:
+                part_by_name.update(
+                    {name: self.copy(part) for name, part in part_by_name.items() if type(part) not in SCALARS}
+                )
         return clone
 
     def _rebuild(self, value: Any) -> Any:
         """Copy a tuple, a memoryview, a mapping proxy or a dict view, which cannot be filled after it is created."""
         if isinstance(value, tuple):
             items = [self.copy(item) for item in value]
+            # A tuple in which nothing needed a copy is shared.
             if all(new is old for new, old in zip(items, value, strict=True)):
                 return value
             return self._refill(value, tuple.__new__(type(value), items))
@@ -180,12 +199,12 @@ class Copier:
         if isinstance(value, MappingProxyType):
             return MappingProxyType(self.copy(dict(value)))
         # A view cannot be created directly, so build a mapping of the same kind and take its view.
-        mapping = OrderedDict if type(value).__name__.startswith("odict") else dict
+        mapping_class = OrderedDict if type(value).__name__.startswith("odict") else dict
         if isinstance(value, ValuesView):
-            return mapping(enumerate(map(self.copy, value))).values()
+            return mapping_class(enumerate(map(self.copy, value))).values()
         if isinstance(value, ItemsView):
-            return self.copy(mapping(value)).items()
-        return mapping.fromkeys(value).keys()
+            return self.copy(mapping_class(value)).items()
+        return mapping_class.fromkeys(value).keys()
 
     def _refill(self, value: Any, clone: Any) -> Any:
         """Replace the items and attributes of a shallow copy with copies, and return the shallow copy.
@@ -217,8 +236,9 @@ def _are_plain_records(cls: Any, records: list[Any]) -> bool:
         return cls.__copy__ is BaseModel.__copy__ and not columns.have_private_attributes(records)
     if _needs_generic_copy(cls) or cls in copyreg.dispatch_table:
         return False
-    slots = () if cls.__dictoffset__ else fields(cls)
-    return all(all(map(hasattr, records, repeat(slot.name))) for slot in slots)
+    # In a class without a `__dict__`, every slot must have a value, because `_fill_records` reads them all.
+    slot_fields = () if cls.__dictoffset__ else fields(cls)
+    return all(all(map(hasattr, records, repeat(slot.name))) for slot in slot_fields)
 
 
 @lru_cache(maxsize=1_024)
@@ -229,11 +249,14 @@ def _needs_generic_copy(cls: Any) -> bool:
     """
     if not hasattr(cls, "__dataclass_fields__"):
         return True
-    bases = [vars(base) for base in cls.__mro__[:-1]]
-    methods = [base[name] for base in bases for name in _COPY_HOOKS if name in base]
-    slots = {name for base in bases for name, member in base.items() if type(member) is MemberDescriptorType}
+    # The last base is `object`, whose default hooks do not count.
+    namespaces = [vars(base) for base in cls.__mro__[:-1]]
+    copy_hooks = [namespace[name] for namespace in namespaces for name in _COPY_HOOKS if name in namespace]
+    slots = {
+        name for namespace in namespaces for name, member in namespace.items() if type(member) is MemberDescriptorType
+    }
     expected_slots = set() if cls.__dictoffset__ else {field.name for field in fields(cls)}
-    return slots != expected_slots or any(getattr(method, "__module__", None) != "dataclasses" for method in methods)
+    return slots != expected_slots or any(getattr(hook, "__module__", None) != "dataclasses" for hook in copy_hooks)
 
 
 def _shallow_records(cls: type, records: list[Any]) -> list[Any]:
@@ -252,6 +275,7 @@ def _shallow_records(cls: type, records: list[Any]) -> list[Any]:
 
 
 def _copy_of_view(view: memoryview) -> memoryview:
+    """Return a writable memoryview with the same format and shape, over a copy of the view's bytes."""
     if kind_of(view.obj) == "array":  # `memoryview.cast` supports only the simplest numpy formats
         return memoryview(sys.modules["numpy"].array(view))
     return memoryview(bytearray(view.tobytes())).cast(view.format[-1], view.shape)  # type: ignore[call-overload,no-any-return]

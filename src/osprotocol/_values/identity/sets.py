@@ -1,13 +1,13 @@
 """Sorts a set wherever it becomes a sequence or text, because its own order differs from process to process.
 
-Without this, equal inputs would have different JSON and digests. Pydantic and string formatting iterate over sets
-themselves, so `with_sorted_sets` hands them *stand-ins*: instances of set subclasses that iterate in sorted order.
+Without this, equal inputs would have different JSON and digests. Our own loops call `in_order`. Pydantic and string
+formatting iterate over sets themselves, so `with_sorted_sets` hands them *stand-ins*: instances of set subclasses that
+iterate in sorted order.
 
-Releases up to 0.3.0 did not sort. To recognize the runs that they started, `call_without_sorting` and `ReorderedJson`
-reproduce the JSON that those releases would have written.
+Old releases only: releases up to 0.3.0 did not sort. To recognize the runs that they started, `call_without_sorting`
+and everything below it reproduce the JSON that those releases would have written.
 
-`inspection/kinds.py` defines the *kinds* of values, such as "record" (a model, a dataclass or the like) and "atom"
-(immutable, without parts).
+A *record* is a model, a dataclass or the like, and the *parts* of a value are its items or fields.
 """
 
 from __future__ import annotations
@@ -35,6 +35,7 @@ def in_order(items: Iterable[T]) -> Iterable[T]:
     if not isinstance(items, set | frozenset):
         return items
     members: list[Any] = list(items)
+    # Members that are all strings or all integers sort by themselves, in the same order as by the key.
     return sorted(members) if set(map(type, members)) in ({str}, {int}) else sorted(members, key=_sort_key)
 
 
@@ -90,6 +91,7 @@ def with_sorted_sets(value: Any, *, in_records: bool = True) -> Any:
     def visit(depth: int, part: Any) -> Any:
         if id(part) not in result_by_id:
             result_by_id[id(part)] = part, part  # ends the recursion if the part contains itself
+            # A part without a set at any depth is kept as it is.
             if depth <= limits.JSON_DEPTH and SETS & classes_in(part):
                 result_by_id[id(part)] = part, _stand_in(part, partial(visit, depth + 1), in_records)
         _, replacement = result_by_id[id(part)]
@@ -102,7 +104,10 @@ def with_sorted_sets(value: Any, *, in_records: bool = True) -> Any:
 
 
 def _stand_in(value: Any, visit: Callable[[Any], Any], in_records: bool) -> Any:
-    """Return the stand-in for a set, or a copy of a container or record with `visit` applied to each part."""
+    """Return the stand-in for a set, or a copy of a container or record with `visit` applied to each part.
+
+    Any other value is returned unchanged, as is an empty set, which has no order.
+    """
     cls = type(value)
     is_record = in_records and kind_of(value) == "record"
     is_container = (cls in SETS and value) or isinstance(value, tuple | list | deque | dict)
@@ -110,16 +115,17 @@ def _stand_in(value: Any, visit: Callable[[Any], Any], in_records: bool) -> Any:
         return value
     if cls is list and not in_records and {"record"} == set(map(kind_of_class, set(map(type, value)))):
         return value  # a shortcut that avoids visiting each record
-    parts = {key: part if type(part) in SCALARS else visit(part) for key, part in parts_of(in_order(value))}
+    # The key is an index, a dict's key or a field's name. A set's members are visited in sorted order.
+    new_part_by_key = {key: part if type(part) in SCALARS else visit(part) for key, part in parts_of(in_order(value))}
     if isinstance(value, tuple):
-        return tuple.__new__(cls, parts.values())
+        return tuple.__new__(cls, new_part_by_key.values())
     if cls in SETS:
         replacement = _STAND_IN_CLASSES[cls](value)
-        replacement.members, replacement.original = list(parts.values()), value
+        replacement.members, replacement.original = list(new_part_by_key.values()), value
         return replacement
     replacement = copy(value)
     set_part = set_field if is_record else cls.__setitem__
-    for key, part in parts.items():
+    for key, part in new_part_by_key.items():
         set_part(replacement, key, part)
     return replacement
 
@@ -130,14 +136,16 @@ def is_stand_in(cls: type) -> bool:
 
 
 def call_without_sorting(function: Callable[..., T], *arguments: Any) -> T:
-    """Call a function with sorting turned off, so that it writes sets as releases up to 0.3.0 did."""
+    """Old releases only: call a function with sorting turned off, so that it writes sets as 0.3.0 did."""
     context = copy_context()
     context.run(_is_sorting.set, False)
     return context.run(function, *arguments)
 
 
 class ReorderedJson(bytes):
-    """The JSON of an input whose sets were put in a different order by sorting.
+    """Old releases only: the JSON of an input whose sets were put in a different order by sorting.
+
+    `Codec.dump` returns it in the place of plain bytes, and `unsorted_json_of` reads the attribute.
 
     Attributes:
         unsorted_json: the JSON without sorting, which a run or digest from a release up to 0.3.0 may have.
@@ -155,7 +163,7 @@ def with_unsorted_json(data: bytes, dump: Callable[[Any], tuple[bytes, Any]], va
         value: the input.
     """
     if not _is_sorting.get():
-        return data  # This is the call from the second `dump` below.
+        return data  # `dump` calls this function again. With sorting off, that call ends here.
     unsorted_json, _ = call_without_sorting(dump, value)
     if unsorted_json == data:
         return data

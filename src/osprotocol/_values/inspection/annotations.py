@@ -2,7 +2,13 @@
 
 The types of a workflow or step decide how its values are stored. `typing.get_type_hints` fails as a whole if one
 annotation cannot be resolved, for example because a name is imported only under ``if TYPE_CHECKING``. Here such an
-annotation does not affect the others. If it is needed, the missing import is found in the module's source and executed.
+annotation does not affect the others. `_definition/signatures.py` works in two stages:
+
+1. When a function is decorated, `Annotations.resolvable` returns the annotations that can be evaluated already.
+2. For any other annotation, `deferred` postpones the work until first use. `Annotations.resolve` then finds the missing
+   import in the module's source, and executes it.
+
+`type_checking_names_in` does the same search for the fields of classes, on behalf of pydantic.
 """
 
 from __future__ import annotations
@@ -98,6 +104,7 @@ class Annotations:
 
     def _enclosing_locals(self, function: FunctionType) -> dict[str, Any]:
         """Return the local names that the annotations use, from the closure and the enclosing functions."""
+        # An annotation that is a string may name a class that is local to an enclosing function.
         words = _words_in(self._raw.values())
         variables = enclosing_variables(function) if words else {}
         return {name: value for name, value in variables.items() if name in words and _can_be_in_a_type(value)}
@@ -155,25 +162,29 @@ class Annotations:
 def type_checking_names_in(annotation: Any) -> dict[str, Any]:
     """Return the namespace that is missing to resolve the fields of all classes in a type, including nested classes.
 
-    It has the names that those fields use and that their modules bind only under ``if TYPE_CHECKING``.
+    It has the names that those fields use and that their modules bind only under ``if TYPE_CHECKING``. The imports that
+    bind these names are executed.
     """
     value_by_name: dict[str, Any] = {}
     pending, seen = [annotation], set()
     while pending:
-        part = pending.pop()
-        pending += [*get_args(part), *filter(None, [get_origin(part)])]
-        if not isinstance(part, type):
+        type_part = pending.pop()
+        # For ``Page[Item]``, this queues both the argument ``Item`` and the origin ``Page``.
+        pending += [*get_args(type_part), *filter(None, [get_origin(type_part)])]
+        if not isinstance(type_part, type):
             continue
-        for cls in part.__mro__:
-            namespace = getattr(sys.modules.get(cls.__module__), "__dict__", {})
+        for cls in type_part.__mro__:
+            module_globals = getattr(sys.modules.get(cls.__module__), "__dict__", {})
             is_skipped = cls in seen or cls.__module__.startswith("pydantic.")
             field_annotations = () if is_skipped else _raw_annotations(cls).values()
             seen.add(cls)
             for name in _words_in(field_annotations):
-                if name not in namespace and name not in value_by_name and not hasattr(builtins, name):
+                if name not in module_globals and name not in value_by_name and not hasattr(builtins, name):
                     with suppress(ImportError):  # code that needs the name reports it as undefined
-                        value_by_name |= _type_checking_binding(namespace, name)
-                pending.append(namespace.get(name, value_by_name.get(name)))
+                        value_by_name |= _type_checking_binding(module_globals, name)
+                # The name may be a class with fields of its own. A word that names nothing queues None, which is
+                # skipped.
+                pending.append(module_globals.get(name, value_by_name.get(name)))
             pending += field_annotations
     return value_by_name
 
@@ -220,13 +231,19 @@ def _defined_by(statement: ast.AST, name: str, package: str | None) -> dict[str,
                     module = import_module(alias.name)
                     # Without `as`, `import a.b` binds the top-level package.
                     return {name: module if alias.asname else sys.modules[name]}
-        case ast.ImportFrom(source, names, level):
+        # `level` is the number of leading dots, and the module's name is None in ``from . import x``.
+        case ast.ImportFrom(module_name, names, level):
             for alias in names:
                 if (alias.asname or alias.name) == name:
-                    path = resolve_name("." * level + (source or ""), package)
-                    module = import_module(path)
+                    absolute_name = resolve_name("." * level + (module_name or ""), package)
+                    module = import_module(absolute_name)
+                    # In ``from a import b``, b may be a submodule that is not imported yet.
                     is_member = hasattr(module, alias.name)
-                    return {name: getattr(module, alias.name) if is_member else import_module(f"{path}.{alias.name}")}
+                    return {
+                        name: getattr(module, alias.name)
+                        if is_member
+                        else import_module(f"{absolute_name}.{alias.name}")
+                    }
         case ast.Assign([ast.Name(target)], value) | ast.AnnAssign(ast.Name(target), _, ast.expr() as value):
             if target == name:
                 return {name: ForwardRef(ast.unparse(value))}

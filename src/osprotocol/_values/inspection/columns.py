@@ -4,6 +4,8 @@ A *column* is a list of values that have the same role, such as the ``price`` fi
 copies and round-trip checks use columns for long lists, where a Python call for each item would be too slow. That is
 why this module uses `map` and `itertools` instead of loops: it makes a few Python calls per column, and none per item.
 
+A *record* is a model or a dataclass, and a *row* is one dict, or the fields of one record.
+
 Columns are only a fast path. For values that do not fit, code raises `NotColumnarError`, and the caller handles them
 item by item. ``tests/values/test_columns.py`` checks that both paths agree.
 """
@@ -35,7 +37,11 @@ _PRIVATE_OF: Final = attrgetter("__pydantic_private__")
 exhaust: Final[Callable[[Iterable[Any]], None]] = deque[Any](maxlen=0).extend
 """Runs an iterator to its end for its side effects, and discards the items."""
 object_id: Final[Callable[[Any], int]] = object.__hash__
-"""Identifies an object as `id` does. Unlike `id`, it does not call the process's audit hooks, which include ours."""
+"""Returns an object's *address*, a number that identifies the object while it lives, as its `id` does.
+
+Unlike `id`, it does not call the process's audit hooks (`sys.addaudithook`), which would slow every call down. This
+library installs such hooks itself. The number differs from the `id`, so the two must not be mixed.
+"""
 
 
 class NotColumnarError(Exception):
@@ -110,7 +116,12 @@ class DictTable:
     """The values of a list of dicts, arranged as columns.
 
     If there are at least `MIN_BULK_ITEMS` dicts and all have the same string keys in the same order, each key has its
-    own column. Otherwise, a single column holds the values of all dicts, one dict after the other.
+    own column. Otherwise, a single column holds the values of all dicts, one dict after the other. For ``[{"a": 1, "b":
+    2}, {"a": 3, "b": 4}]``, if two dicts were enough:
+
+                              `names`       the values in `columns`    `align_with_column([x, y])`
+        a column per key      ["a", "b"]    [1, 3] and [2, 4]          [x, y]
+        a single column       None          [1, 2, 3, 4]               [x, x, y, y]
 
     Args:
         dicts: the rows; there must be at least one.
@@ -139,6 +150,7 @@ class DictTable:
         values = flatten(map(dict.values, self.dicts))
         if self.names is None:
             return [(self.keys, values)]
+        # With n keys per dict, every n-th value belongs to the same key.
         return [([name] * len(self.dicts), values[offset :: len(self.names)]) for offset, name in enumerate(self.names)]
 
     def align_with_column(self, per_dict: list[T]) -> list[T]:
@@ -159,6 +171,7 @@ def field_table(cls: Any, records: list[Any]) -> DictTable:
         table = _table_of_instance_dicts(records, list(cls.__pydantic_fields__))
         if table is None:
             raise NotColumnarError
+        # Extra fields are kept outside the `__dict__`, so merge them into copies of the rows.
         if any(extras := list(map(EXTRA_OF, records))):
             return DictTable([row | extra if extra else row for row, extra in zip(table.dicts, extras, strict=True)])
         return table
@@ -171,6 +184,7 @@ def field_table(cls: Any, records: list[Any]) -> DictTable:
     rows: list[dict[str, Any]] = [{} for _ in records]
     try:
         for name in names:
+            # For each record: ``row[name] = getattr(record, name)``.
             exhaust(map(setitem, rows, repeat(name), map(attrgetter(name), records)))
     except AttributeError:
         raise NotColumnarError from None
@@ -181,6 +195,7 @@ def _table_of_instance_dicts(records: list[Any], names: list[str]) -> DictTable 
     """Return a table of the records' `__dict__`s; None unless each has exactly these fields, in this order."""
     table = DictTable(list(map(DICT_OF, records)), of_records=True)
     is_complete = table.sizes.count(len(names)) == len(records)
+    # A table of few records has no `names`, so its keys are compared instead.
     return table if table.names == names or (is_complete and table.keys == names * len(records)) else None
 
 
@@ -201,5 +216,8 @@ def _dataclass_fields(cls: Any) -> tuple[list[str], bool]:
     They cannot if instances have no `__dict__`, or if a descriptor or `__getattribute__` may compute another value.
     """
     names = [field.name for field in fields(cls)]
-    is_computed = any(hasattr(type(vars(base).get(name)), "__set__") for base in cls.__mro__ for name in names)
-    return names, bool(cls.__dictoffset__) and cls.__getattribute__ is object.__getattribute__ and not is_computed
+    has_data_descriptor = any(hasattr(type(vars(base).get(name)), "__set__") for base in cls.__mro__ for name in names)
+    # `__dictoffset__` is 0 if instances have no `__dict__`.
+    return names, bool(
+        cls.__dictoffset__
+    ) and cls.__getattribute__ is object.__getattribute__ and not has_data_descriptor

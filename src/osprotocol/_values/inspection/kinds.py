@@ -105,7 +105,11 @@ _NOT_DATA_CLASSES: Final = {"unittest.mock": ("NonCallableMock",), "numpy": ("me
 
 @lru_cache(maxsize=1_024)
 def kind_of_class(cls: type) -> Kind:
-    """Return the kind of a class's instances."""
+    """Return the kind of a class's instances.
+
+    The first match wins, in this order: `_NOT_DATA_CLASSES`, `_BASES_BY_KIND`, `_LIBRARY_CLASSES`, dataclasses and
+    attrs classes. So a dataclass that derives from `dict` is a mapping, and a named tuple is a sequence.
+    """
     if any(base.__name__ in _NOT_DATA_CLASSES.get(base.__module__, ()) for base in cls.__mro__):
         return "object"
     for kind, bases in _BASES_BY_KIND:
@@ -130,7 +134,10 @@ def library_of(cls: type) -> str:
 
 
 def attributes_of(instance: Any) -> dict[str, Any]:
-    """Return the attributes in an instance's `__dict__` and slots. No property or `__getattr__` is called."""
+    """Return a new dict of the attributes in an instance's `__dict__` and slots, private ones included.
+
+    No property or `__getattr__` is called. In contrast, `fields_of` returns only the fields of a record.
+    """
     state: Any = object.__getstate__(instance)
     # With slots, the state is a pair: the instance dict or None, and the values of the slots.
     if isinstance(state, tuple):
@@ -144,6 +151,7 @@ def is_native(cls: type) -> bool:
     # Every class inherits the built-in __new__ of object, so that last base is skipped.
     if any(isinstance(vars(base).get("__new__"), BuiltinFunctionType) for base in cls.__mro__[:-1]):
         return True
+    # The instances of a class that is written in Python have a `__dict__` (a nonzero offset) or slots.
     return not cls.__dictoffset__ and not hasattr(cls, "__slots__")
 
 
@@ -156,6 +164,7 @@ def fields_of(record: Any) -> dict[str, Any]:
         return declared | (record.__pydantic_extra__ or {})
     names = _field_names(cls)  # type: ignore[arg-type]
     if names is None:
+        # A namespace declares no fields, so all its attributes count.
         return dict(vars(record))
     return {name: getattr(record, name) for name in names if hasattr(record, name)}
 

@@ -1,9 +1,11 @@
 """Inspects iterators and streams without reading from them.
 
 A step that reads from an iterator changes it for the next reader. A second try of the step would then get fewer items,
-and a replay, which skips the step, would leave the iterator unread. The runtime uses this module to find such
-arguments, and to rewind them between tries where that is possible (see its `single_use.py`). `kinds.py`
-says which classes count as iterators.
+and a replay, which skips the step, would leave the iterator unread. The runtime finds such arguments with
+`is_single_use` and `sources_of`. `Bookmarks` in `_runtime/operations/steps/single_use.py` calls `bookmark` before a
+step's first try, and the returned function before each further try. If that returns False, the step is not tried again.
+
+A *stream* is a file object (`IOBase`). Streams count as iterators; see `kinds.py`.
 """
 
 from __future__ import annotations
@@ -53,6 +55,7 @@ def sources_of(iterator: Any) -> list[Any]:
     source_by_id, pending = {id(iterator): iterator}, [iterator]
     while pending and len(source_by_id) < _MAX_SOURCES:
         source = pending.pop()
+        # The search ends at a stream, and does not include the buffers that the stream reads from.
         if isinstance(source, IOBase):
             continue
         for referent in gc.get_referents(source):
@@ -74,10 +77,12 @@ def bookmark(iterator: Any) -> Callable[[], bool]:
     if isinstance(iterator, IOBase):
         return _stream_bookmark(iterator)
     progress = _progress(iterator)
+    # If the progress is unknown, an item may have been taken.
     return lambda: progress is not None and _progress(iterator) == progress
 
 
 def _stream_bookmark(stream: Any) -> Callable[[], bool]:
+    """Return the function of `bookmark` for a stream. It always returns False if the position cannot be read."""
     try:
         state = (stream.tell(), _content_or_size(stream)) if stream.seekable() else None
     except OSError:  # A text file rejects tell() while it is being iterated over.
@@ -109,14 +114,14 @@ def _rewind(stream: Any, state: tuple[int, Any] | None) -> bool:
     """
     if state is None or stream.closed:
         return False
-    position, extent = state
+    position, saved_content_or_size = state
     stream.seek(position)
-    if _content_or_size(stream) == extent:
+    if _content_or_size(stream) == saved_content_or_size:
         return True
     if isinstance(stream, BytesIO):
         stream.seek(0)
         stream.truncate()
-        stream.write(extent)
+        stream.write(saved_content_or_size)
         stream.seek(position)
     return isinstance(stream, BytesIO)
 
@@ -124,11 +129,13 @@ def _rewind(stream: Any, state: tuple[int, Any] | None) -> bool:
 def _progress(iterator: Any) -> Any:
     """Return a value that changes whenever an item is taken from an iterator; None if no such value is known."""
     if isinstance(iterator, GeneratorType):
+        # A generator shows only whether it has started, and not how far it has got.
         return "new" if inspect.getgeneratorstate(iterator) == inspect.GEN_CREATED else None
     if type(iterator) in (zip, map, filter, enumerate):
         # These wrappers reveal their sources only as the arguments that pickle would rebuild them from.
         source_progress = [_progress(source) for source in iterator.__reduce__()[1] if kind_of(source) == "iterator"]
         return None if None in source_progress else source_progress
+    # Only the built-in iterators, such as that of a list, are trusted to report how many items remain.
     if type(iterator).__module__ != "builtins":
         return None
     remaining = length_hint(iterator, -1)  # -1 if the iterator does not know

@@ -47,9 +47,10 @@ def levels_of(value: Any) -> Iterator[tuple[list[Any], set[type]]]:
     """Yield the levels of a value breadth-first, each as a list of values and the set of their classes.
 
     The first level is the value itself, the second its parts, and so on. The keys of a mapping count as parts. A
-    container that occurs several times is expanded only once, so cycles end.
+    container that occurs several times is expanded only once, so cycles end. For ``{"a": [1, 2]}``, the levels are
+    ``[{"a": [1, 2]}]``, ``["a", [1, 2]]`` and ``[1, 2]``. Levels beyond `_MAX_LEVELS` are silently left out.
     """
-    level, seen = [value], set[int]()
+    level, expanded_addresses = [value], set[int]()
     for _ in range(_MAX_LEVELS):
         classes = set(map(type, level))
         yield level, classes
@@ -59,12 +60,16 @@ def levels_of(value: Any) -> Iterator[tuple[list[Any], set[type]]]:
         next_level: list[Any] = []
         for cls in container_classes:
             group = level if len(classes) == 1 else [part for part in level if type(part) is cls]
-            ids = set(map(object_id, group))
+            addresses = set(map(object_id, group))
             # Drop the containers that occur twice on this level, or were expanded on an earlier one.
-            if len(ids) < len(group) or not seen.isdisjoint(ids):
-                container_by_id = dict(zip(map(object_id, group), group, strict=True))
-                group = [container for address, container in container_by_id.items() if address not in seen]
-            seen |= ids
+            if len(addresses) < len(group) or not expanded_addresses.isdisjoint(addresses):
+                container_by_address = dict(zip(map(object_id, group), group, strict=True))
+                group = [
+                    container
+                    for address, container in container_by_address.items()
+                    if address not in expanded_addresses
+                ]
+            expanded_addresses |= addresses
             exhaust(map(next_level.extend, _part_groups(cls, group)))
         level = next_level
 
@@ -75,10 +80,12 @@ def _part_groups(cls: type, values: list[Any]) -> Iterable[Iterable[Any]]:
     if kind in ("sequence", "set"):
         return values
     if kind == "mapping":
+        # Iterating over the mappings themselves yields their keys.
         return chain(values, map(cls.values, values))  # type: ignore[attr-defined]
     if issubclass(cls, BaseModel):
         extras = filter(None, map(getattr, values, repeat("__pydantic_extra__"), repeat(None)))
         return map(dict.values, chain(map(DICT_OF, values), extras))
+    # What remains are the other records, such as dataclasses. Many of them are read faster as a table.
     if len(values) >= MIN_BULK_ITEMS:
         with suppress(NotColumnarError):
             return map(dict.values, field_table(cls, values).dicts)
@@ -116,6 +123,7 @@ def _plain_classes_in(level: list[Any]) -> set[type] | None:
         dicts = [part for part in level if type(part) is dict] if dict in classes else []
         if sum(map(len, lists)) + sum(map(len, dicts)) > _MAX_FAST_PATH_PARTS:
             return None
+        # These are the classes of the keys. Only the values and items form the next level.
         all_classes.update(map(type, flatten(dicts)))
         level = flatten(chain(lists, map(dict.values, dicts)))
     return None
@@ -132,8 +140,12 @@ def is_too_deep(data: bytes) -> bool:
     # Remove escaped backslashes and then escaped quotes, so that every remaining quote delimits a string.
     if b"\\" in data:
         data = data.replace(b"\\\\", b"").replace(b'\\"', b"")
+    # Keep only quotes and brackets: ``{"a": [1]}`` becomes ``[""[]]``. A string without brackets is then a pair of
+    # quotes.
     structure = data.translate(_BRACES_TO_BRACKETS, _NON_STRUCTURAL_BYTES)
-    if 2 * structure.count(b'""') != structure.count(b'"'):  # A string contains a bracket. Drop what is in strings.
+    # If some quotes are not in such pairs, a string contains a bracket. After splitting at the quotes, every second
+    # piece is outside the strings.
+    if 2 * structure.count(b'""') != structure.count(b'"'):
         structure = b"".join(structure.replace(b'""', b"").split(b'"')[::2])
     brackets = structure.translate(None, b'"')
     for _ in range(limits.JSON_DEPTH):
