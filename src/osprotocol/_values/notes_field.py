@@ -9,6 +9,9 @@ metadata, under the JSON Pointer of that value:
 METADATA is the deflated notes. ORDER follows only if a note depends on the order of keys. For each object in the value,
 outermost first, it has the rank of each key among the sorted keys, as deflated 32-bit numbers. Both parts are base64.
 
+The sender calls `with_notes`, and the receiver `metadata_in`; both `_http/calls.py` and `server/http/responses.py` do
+each. A response may also have *named* entries, which are not type metadata; see `without_named_notes`.
+
 An entry is made from the text that is sent, so it reveals nothing that the body does not. The receiver turns it back
 into whitespace, so a sender can do nothing with an entry that it could not do without one.
 """
@@ -42,7 +45,11 @@ from osprotocol.errors import InvalidValueError, LimitExceededError
 NOTES: Final = "notes"
 """The name of the field, and of the feature by which a server announces that it supports the field."""
 _VALUE_FIELDS: Final = ("input", "value", "payload", "answer", "result", "state")
-"""The fields of a body that hold a user's value."""
+"""The fields of a body that hold a user's value.
+
+A receiver rejects an entry for any other field, so an older server or client rejects the entry for a field that is
+added here.
+"""
 LIST_FIELD: Final = "inputs"
 """The field of a body that holds a list of user values."""
 _NAME_IN_ERRORS: Final = "the notes field"
@@ -104,8 +111,8 @@ def without_notes(body: bytes) -> bytes:
 def without_named_notes(fields: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return a parsed response without the entries in ``notes`` whose key is a name instead of a JSON Pointer.
 
-    A server also uses the field to tell the Python client facts about a response, such as that a request is an
-    interrupt. Such entries are not type metadata, and `metadata_in` would reject them.
+    `protocol/_request_notes.py` writes and reads the only named entry, ``"interrupt": "true"``, which tells the Python
+    client that a request is an interrupt. `metadata_in` would reject it.
     """
     if not fields.get(NOTES):
         return fields
@@ -168,10 +175,10 @@ def _values_in(fields: Mapping[str, Any]) -> dict[str, Any]:
 def _entry_for(text: str | bytes) -> str:
     """Build the entry, ``METADATA`` or ``METADATA.ORDER``, for the text of a value that has type metadata."""
     metadata = metadata_of(text)
-    parts = [whitespace_to_bytes(metadata)]
+    sections = [whitespace_to_bytes(metadata)]
     if may_depend_on_key_order(notes_in(metadata)):
-        parts.append(_key_order_of(from_json(text)))
-    return b".".join(map(b64encode, parts)).decode()
+        sections.append(_key_order_of(from_json(text)))
+    return b".".join(map(b64encode, sections)).decode()
 
 
 def _apply_entry(entry: str, value: Any) -> str:

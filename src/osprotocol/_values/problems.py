@@ -48,11 +48,15 @@ def first_problems(error: ValidationError, count: int) -> Problems:
     # Pydantic returns only all errors at once, and writes them as JSON much faster than it builds their objects.
     items = _items_in(error.json(include_url=False, include_context=False, include_input=False))
     first = [(path_of(item["loc"]), item["msg"]) for item in islice(items, _LISTED_WHEN_SHORTENED)]
+    # `problem_count` returns a further (path, message) pair, which `is_shortened` recognizes.
     return (*first, _wording.problem_count(count, is_exact=True))
 
 
 def _items_in(array: str) -> Iterator[Any]:
-    """Lazily parse the items of a JSON array, which must not be empty or have whitespace between its items."""
+    """Lazily parse the items of a JSON array, which must not be empty or have whitespace between its items.
+
+    Each round starts at the opening bracket or at a comma, and decodes the item after it.
+    """
     decoder = json.JSONDecoder()
     position = 0
     while array[position] != "]":
@@ -103,8 +107,15 @@ def path_to(path: str, key: object) -> str:
 def find_problem(value: Any, path: str = "$", depth: int = 0, *, allows_binary: bool = False) -> tuple[str, str] | None:
     """Return the problem of the first part of a Python value that cannot be stored as JSON, or None.
 
-    The other arguments serve the recursion. `allows_binary` says that the enclosing model encodes bytes, for example as
-    base64, so that they need not be UTF-8.
+    This finds excessive depth, NaN and infinity, lone surrogates, secrets, and bytes that are not text. It does not
+    check whether a class has a JSON form.
+
+    Args:
+        value: the value, or a part of a larger value.
+        path: where `value` is; the problem's path begins with it.
+        depth: how many containers enclose `value`.
+        allows_binary: whether bytes will be encoded, for example as base64, so that they need not be UTF-8. Inside a
+            model, the model's configuration decides instead.
     """
     # An empty list or dict adds a level of nesting, but has no child at which the first test would notice that.
     if depth > limits.JSON_DEPTH or (depth == limits.JSON_DEPTH and isinstance(value, list | dict) and not value):

@@ -1,17 +1,23 @@
 """Redacts secrets in the texts and values that people see.
 
-A secret is recognized by its format (a *token*, such as an API key), by its name (such as ``password``), or because its
-JSON Schema declares it with ``format: password`` or ``writeOnly``. Readers of a stored value may not know its type, so
-the value carries a *secrets schema* in its type metadata: a small JSON Schema that says where the declared secrets are.
-The *branches* of a part of a value are all the subschemas that may describe it; see `schemas/reader.py`.
+A secret is recognized in one of three ways. The argument `fully` selects which of them apply:
 
-Who sees what:
+    recognized by   example                                   hidden
+    its format      a *token*, such as an API key             always
+    its name        a field ``password``, or ``password=x``   with `fully`
+    its schema      ``format: password`` or ``writeOnly``     with `fully`
 
-- `redact_text` and ``redact(value, fully=False)`` hide token formats. They apply to everyone, in log lines, the views
-  of steps and events, error texts and the audit log.
-- ``redact(value, fully=True)`` also hides values whose name or schema marks them as secret. It applies to users who
-  have only the viewer role (`sees_redacted`), and also covers inputs, results, payloads, answers and logs.
-- An approval's payload is shown unredacted to anyone who may vote on it, and a result to anyone above a viewer.
+Tokens are hidden from everyone, in log lines, the views of steps and events, error texts and the audit log. `fully` is
+for users who have only the viewer role (`sees_redacted` in `server/auth/permissions.py`), and also covers inputs,
+results, payloads, answers and logs. An approval's payload is shown unredacted to anyone who may vote on it, and a
+result to anyone above a viewer.
+
+The entry points are `redact_text`, `redact` for parsed JSON, `redact_json` for stored JSON, and `StreamRedactor` for
+text that arrives in pieces.
+
+The code that shows a stored value may not know its type. So the value carries a *secrets schema* in its type metadata:
+a small JSON Schema that says where the declared secrets are. The *branches* of a part of a value are all the subschemas
+that may describe it; see `schemas/reader.py`.
 """
 
 from __future__ import annotations
@@ -113,6 +119,7 @@ def redact(value: Any, *, fully: bool, schema: Mapping[str, Any] | None = None) 
 
 def with_secrets_schema(text: str, secrets_schema: Schema | None) -> str:
     """Return a value's JSON with a secrets schema added to its type metadata. An empty schema changes nothing."""
+    # Type metadata is trailing whitespace, so `rstrip` removes the old metadata.
     return text.rstrip() + metadata_for(notes_in(text) | {SECRETS: secrets_schema}) if secrets_schema else text
 
 
@@ -154,7 +161,8 @@ def mask_declared_secrets(value: Any, schema: Schema | None, branches: list[Sche
     Args:
         value: the whole value, or a part of it if `branches` is given.
         schema: the JSON Schema or secrets schema of the whole value.
-        branches: the subschemas that describe that part; empty if the schema says nothing about it.
+        branches: the subschemas that describe that part; empty if the schema says nothing about it. None means that
+            `value` is the whole value.
     """
     if not schema or value is None or branches == []:
         return value
@@ -180,6 +188,7 @@ def redact_json(data: bytes, *, fully: bool, schema: Mapping[str, Any] | None = 
 
     With `fully`, the secrets schema in the text's type metadata applies too. A redacted text loses its metadata.
     """
+    # Without `fully` only tokens count, so a text without any need not be parsed.
     if not fully and _TOKEN.search(data.decode("utf-8", "replace")) is None:
         return data
     value = from_json(data)
@@ -270,7 +279,8 @@ class StreamRedactor:
     """Redacts streamed text, in which a secret may be split across pieces.
 
     Text that may be the start of a secret is held back until a later piece shows whether it is one. Nothing flushes
-    that text when the stream ends.
+    that text when the stream ends. For example, ``add("use sk-abc")`` returns ``"use "``. If the next piece completes a
+    token and goes on with ``" now"``, it returns ``"[redacted] now"``.
 
     Args:
         fully: also redact the values after ``password=`` and the like.
@@ -291,6 +301,7 @@ class StreamRedactor:
         may_have_token = _may_have_token(text)
         secret_spans = [match.span() for match in _TOKEN.finditer(text)] if may_have_token else []
         if self._fully:
+            # Group 1 is the label, which stays visible.
             secret_spans += [(match.end(1), match.end()) for match in _LABELLED_SECRET.finditer(text)]
         # A secret that reaches the end of the text may continue in the next piece, so it is held back.
         unfinished_starts = [start for start, end in secret_spans if end == len(text)]
@@ -308,6 +319,7 @@ class StreamRedactor:
         for start, end in sorted(secret_spans):
             # Skip the secrets that are held back, and those that were already masked.
             if start < safe_end and end > position:
+                # A secret may begin before `position`, in the emitted context or inside the previous secret.
                 output += text[position : max(position, start)] + MASK
                 position = end
         output += text[position:safe_end]

@@ -30,6 +30,7 @@ _COMBINING_KEYWORDS = ("anyOf", "oneOf", "allOf")
 _CONSTRAINING_KEYWORDS = frozenset(("type", "properties", "enum", "const", "$ref", *_COMBINING_KEYWORDS))
 """A schema without any of these keywords is treated as allowing every value."""
 _MAX_BRANCHES = 200
+"""The most branches that `expand_branches` returns. Any further branches are silently left out."""
 
 
 class Unwrapped(NamedTuple):
@@ -65,6 +66,9 @@ def unwrap(schema: Any, root: Any, references: tuple[str, ...] = ()) -> Unwrappe
     A union of several other types stays a union, without null. The ``type`` of the result is never a list: a list of
     types becomes an ``anyOf``. The `references` that led to the enclosing schemas are not followed again, so that
     walking a recursive type ends.
+
+    For example, ``{"anyOf": [{"$ref": "#/$defs/Item"}, {"type": "null"}]}`` becomes the schema of ``Item``, with
+    `is_nullable` set. A reference that is not followed adds no keywords, and so allows any value.
     """
     current = schema if isinstance(schema, Mapping) else {}
     is_nullable = False
@@ -77,6 +81,7 @@ def unwrap(schema: Any, root: Any, references: tuple[str, ...] = ()) -> Unwrappe
         if keyword is None:
             break
         current = dict(current)
+        # For "$ref" this is the reference, and for "type" a list of names. Both are turned into lists of schemas next.
         members = current.pop(keyword)
         if keyword == "$ref":
             target = None if members in references else resolve_reference(members, root)
@@ -85,12 +90,12 @@ def unwrap(schema: Any, root: Any, references: tuple[str, ...] = ()) -> Unwrappe
         elif keyword == "type":
             keyword = "anyOf"
             members = [{"type": name} for name in members]
-        variants = [member for member in members if types_of(member) != {"null"}]
-        is_nullable |= len(variants) < len(members)
-        if len(variants) != 1:
-            return Unwrapped({keyword: variants, **current}, is_nullable, references)
+        non_null_members = [member for member in members if types_of(member) != {"null"}]
+        is_nullable |= len(non_null_members) < len(members)
+        if len(non_null_members) != 1:
+            return Unwrapped({keyword: non_null_members, **current}, is_nullable, references)
         # Merge the only variant into its wrapper, whose keywords take precedence, and unwrap the result again.
-        current = {**variants[0], **current} if isinstance(variants[0], Mapping) else current
+        current = {**non_null_members[0], **current} if isinstance(non_null_members[0], Mapping) else current
     return Unwrapped(current, is_nullable or "null" in types_of(current), references)
 
 
@@ -155,12 +160,15 @@ def child_branches(parents: Sequence[Schema], key: object, root: Schema) -> list
         allows_anything = _CONSTRAINING_KEYWORDS.isdisjoint(parent)
         if isinstance(key, int):
             prefix_items = parent.get("prefixItems")
+            # ``prefixItems`` describes the first items one by one, as for a tuple, and ``items`` describes all the
+            # rest.
             fallback = parent.get("items", allows_anything or "array" in types_of(parent))
             children.append(
                 prefix_items[key] if isinstance(prefix_items, list) and key < len(prefix_items) else fallback
             )
         else:
             properties, aliases = parent.get("properties"), parent.get(OTHER_NAMES)
+            # An alternative key stands for the property that it is read as.
             name = str(aliases[key]) if isinstance(aliases, Mapping) and key in aliases else key
             # Unlike in JSON Schema itself, an object with declared properties has no other keys unless it says so.
             fallback = parent.get(

@@ -1,8 +1,10 @@
 """Stores a step's changes to shared objects as JSON, and applies them again to the objects of a later pass.
 
-A replay does not execute a finished step, so it repeats the step's changes from its record instead. Each `Difference`
-between two snapshots becomes a *change*: a JSON object whose key ``at`` is the path of the *holder*, the container or
-object that was changed. Stored steps have these forms, so their meaning must never change:
+A replay does not execute a finished step, so it repeats the step's changes from its journal record instead.
+`_runtime/shared_state.py` calls `PatchWriter.changes` when the step ends, and `PatchReader.apply` in the replay.
+
+Each `Difference` between two snapshots becomes a *change*: a JSON object whose key ``at`` is the path of the *holder*,
+the container or object that was changed. Stored steps have these forms, so their meaning must never change:
 
     holder      key          content
     dict        set          the new and changed items
@@ -20,9 +22,12 @@ object that was changed. Stored steps have these forms, so their meaning must ne
 
 `PatchWriter._change` writes these forms, and `PatchReader._prepare` tells them apart by their keys.
 
-Except for a set, ``was`` is a checksum of what the change replaced. Values are tagged JSON (see `tagged/data.py`). An
-object that was already part of the shared data is written as a reference, ``{"$type": "at", "value": PATH}``, so it
-keeps its identity. `snapshots.py` defines `Snapshot`, `Difference` and `Node`, the place of a holder in a snapshot.
+Except for a set, ``was`` is a checksum of what the change replaced, by which a replay notices that it overwrites
+something else. For example, ``deps.cart["tea"] = 2`` becomes ``{"at": ["deps", ".cart"], "set": {"tea": 2}, "was": N}``.
+
+Values are tagged JSON (see `tagged/data.py`). Where `PatchWriter` writes them, an object that was already in the shared
+data becomes a reference, ``{"$type": "at", "value": PATH}``, so it keeps its identity. Keys, the members of sets and
+``content`` are written by `dump_tagged`, which makes no such references.
 """
 
 from __future__ import annotations
@@ -75,7 +80,11 @@ def path_of(node: Node) -> list[Any]:
 
 
 class PatchWriter(ObjectWriter):
-    """Writes differences as changes. An object in the given snapshot is written as a reference to its path."""
+    """Writes differences as changes. An object in the given snapshot is written as a reference to its path.
+
+    For `changes`, that is the snapshot from before the step, since a replay resolves the paths before it applies any
+    change.
+    """
 
     def __init__(self, snapshot: Snapshot) -> None:
         super().__init__()
@@ -99,6 +108,7 @@ class PatchWriter(ObjectWriter):
         try:
             return self.write(value)
         except UnstorableError:
+            # `TaggedWriter._written` has the numbered objects in order, so this drops those of the failed value.
             self._written = dict(list(self._written.items())[:count])
             raise
 
@@ -115,6 +125,7 @@ class PatchWriter(ObjectWriter):
     def _change(self, difference: Difference, on_loss: OnLoss) -> Change:
         """Return the change for one difference, without its path."""
         holder, before, after = difference.node.holder, difference.before, difference.after
+        # The class of the shallow copy selects the form. Attributes are a dict too, and a deque is a list.
         if isinstance(after, dict):
             return self._dict_change(difference, on_loss)
         if isinstance(after, list):
@@ -135,26 +146,28 @@ class PatchWriter(ObjectWriter):
                 "position": holder.tell(),
                 "was": _replaced_checksum([before]),
             }
+        # An array or a buffer is stored whole. Its shallow copy is only bytes that identify the content.
         return {"content": dump_tagged(holder), "was": _replaced_checksum([before])}
 
     def _dict_change(self, difference: Difference, on_loss: OnLoss) -> Change:
         """Return the change for a dict or for attributes. A value that cannot be stored loses only its own key."""
-        before, after, keys = difference.before, difference.after, difference.keys
-        deleted = [key for key in keys if key not in after]
+        before, after, changed_keys = difference.before, difference.after, difference.keys
+        deleted = [key for key in changed_keys if key not in after]
         change: Change = {"delete": dump_tagged(deleted)} if deleted else {}
         # Setting and deleting keys leaves the old keys in place and appends the new ones. Any other order is stored.
         if difference.part == "items" and list(after) != [key for key in before | after if key in after]:
             change["order"] = dump_tagged(list(after))
-        values = {key: after[key] for key in keys if key in after}
+        new_value_by_key = {key: after[key] for key in changed_keys if key in after}
         try:
-            written = self.write_atomically(dict(values))
+            written = self.write_atomically(dict(new_value_by_key))
         except UnstorableError:
-            for key in list(values):
-                if error := self._error_in({key: values[key]}):
+            # Find the values that cannot be stored, and write the others without them.
+            for key in list(new_value_by_key):
+                if error := self._error_in({key: new_value_by_key[key]}):
                     on_loss(difference, key, error)
-                    del values[key]
-            written = self.write_atomically(dict(values))
-        checksum = _replaced_checksum([before.get(key, ABSENT) for key in (*values, *deleted)])
+                    del new_value_by_key[key]
+            written = self.write_atomically(dict(new_value_by_key))
+        checksum = _replaced_checksum([before.get(key, ABSENT) for key in (*new_value_by_key, *deleted)])
         return {"set" if difference.part == "items" else "attributes": written, **change, "was": checksum}
 
     def _error_in(self, value: Any) -> UnstorableError | None:
@@ -212,8 +225,13 @@ class PatchReader(ExceptionReader):
 
         A value is unexpected if it is not the one that the change replaced when it was stored.
 
+            the holder has          the change is    its path is returned
+            the expected value      applied          no
+            another, if shared      skipped          no
+            another, if not         applied          yes, unless the change only appends to a list
+
         Args:
-            changes: the changes of one record.
+            changes: the changes from one journal record.
             is_shared: returns whether a holder is shared with other runs. Such a holder may have changed since, so it
                 is left alone if it has an unexpected value.
 
@@ -241,6 +259,7 @@ class PatchReader(ExceptionReader):
         current: Any = attributes_of(holder) if "attributes" in change else items_of(holder)
         if "attributes" in change or "set" in change:
             return self._prepare_dict_change(holder, change, current)
+        # The remaining forms are, in this order: a list, a set, and a whole content.
         if "items" in change:
             is_as_before = (
                 len(current) == change["length"]
@@ -271,6 +290,7 @@ def put_attributes(holder: Any, values: dict[str, Any]) -> None:
     for name, value in values.items():
         if value is not ABSENT:
             set_attribute(holder, name, value)
+        # An attribute is either in the `__dict__`, or in a slot, which the class has as a member descriptor.
         elif not isinstance(getattr(type(holder), name, None), MemberDescriptorType):
             holder.__dict__.pop(name, None)
         elif name in attributes_of(holder):
@@ -309,21 +329,26 @@ def put_list(holder: Any, items: list[Any]) -> None:
 
 
 def _splice(holder: Any, change: Change, items: list[Any]) -> None:
-    """Replace a slice of a list with `items`, and keep what other code has appended to the list."""
-    current, length = items_of(holder), change["length"]
+    """Replace a slice of a list with `items`, and keep what other code has appended to the list.
+
+    For example, the step has changed ``[a]`` to ``[a, b, c]``, and the replay finds ``[a, b, x]``. The result is ``[a,
+    b, c, x]``, where ``b`` is the object that the replay found.
+    """
+    current, earlier_length = items_of(holder), change["length"]
     # Code that runs again on replay, such as a hook, may have appended items while the step was running, and the change
     # may or may not include them. An appended item replaces an equal one in the change, so that it does not appear
     # twice.
     appended = []
-    unmatched: list[bytes | None] = [canonical(item) for item in items] if len(current) > length else []
-    for item in current[length:]:
+    # This has the content of each item of the change, and None once an appended item has replaced that item.
+    unmatched: list[bytes | None] = [canonical(item) for item in items] if len(current) > earlier_length else []
+    for item in current[earlier_length:]:
         if (content := canonical(item)) in unmatched:
             index = unmatched.index(content)
             items[index] = item
             unmatched[index] = None
         else:
             appended.append(item)
-    put_list(holder, [*current[: change["from"]], *items, *current[change["to"] : length], *appended])
+    put_list(holder, [*current[: change["from"]], *items, *current[change["to"] : earlier_length], *appended])
 
 
 def _replace_content(holder: Any, content: Any, change: Change) -> None:

@@ -1,11 +1,15 @@
 """Takes shallow copies of containers and objects, and checks quickly whether many of them are still unchanged.
 
-To find out what a step has changed, `snapshots.py` keeps a shallow copy (`ShallowCopy`) of every container and object
-that the step can reach. The original of a copy is its *holder*. Most holders never change, so `ChangeDetector` compares
-many of them at once in compiled code, which is much cheaper than copying them again.
+To find out what a step has changed, `snapshots.py` calls `copy_shallowly` for every container and object that the step
+can reach. Most of them never change. So before it copies them again, it asks a `ChangeDetector`, which compares many
+originals with their copies at once, in compiled code.
 
-A *record* is a model, a dataclass or the like, and an *atom* is an immutable value without parts; `inspection/kinds.py`
-defines these kinds.
+- The *holder* of a copy is its original.
+- A *record* is a model, a dataclass or the like, and an *atom* is an immutable value without items or fields.
+- A *live* value is not data: an iterator, a callable, or any other object such as a client (`LIVE_KINDS`).
+- A copy is *plain* if its holder is exactly a class in `_BUILTINS`, or a record that is copied with its private
+  attributes, and if it directly holds no live value. Only plain copies can be given to a `ChangeDetector`. Other copies
+  are taken again for each snapshot, whose caller decides how much of a live object is tracked.
 """
 
 from __future__ import annotations
@@ -24,9 +28,15 @@ from osprotocol._values.inspection.columns import DICT_OF, flatten, object_id
 from osprotocol._values.inspection.kinds import LIVE_KINDS, SCALARS, attributes_of, container_base_of, kind_of
 
 _BUILTINS: Final = frozenset((dict, list, tuple, set, frozenset))
+"""The containers whose copies can be plain.
+
+A mutable class that is added here also needs a case in `ChangeDetector.__init__`, which selects holders by their exact
+class. Without one, its changes would go unnoticed.
+"""
 _MODEL_SLOTS: Final = ("__pydantic_fields_set__", "__pydantic_extra__", "__pydantic_private__")
 """The attributes that a pydantic model has outside its `__dict__`."""
 _SLOTS_OF: Final = attrgetter("__dict__", *_MODEL_SLOTS)
+"""Returns a model's `__dict__` object, followed by the values of its `_MODEL_SLOTS`."""
 _ITEMS_PER_ATTRIBUTE: Final = 20
 """About how many items can be copied in the time that one attribute takes."""
 
@@ -36,13 +46,12 @@ class ShallowCopy(NamedTuple):
 
     Attributes:
         holder: the original, which may change after the copy is taken.
-        items: the holder's items, as `items_of` returns them.
+        items: a dict, set or list of a container's items; bytes that identify the content of an array, buffer or
+            stream; None for a holder without items, such as a record. See `items_of`.
         attributes: the holder's attributes by name.
-        is_public_only: whether private attributes were left out.
+        is_public_only: whether private attributes were left out, which `copy_shallowly` does with `is_public`.
         parts: the values among the items and attributes that are not JSON scalars, and so may need copies of their own.
-        is_plain: whether the holder is a built-in container or a fully copied record, and directly holds no function,
-            iterator or client. Such a copy does not depend on a snapshot's rules for other objects, so it can be
-            checked by a `ChangeDetector` and reused.
+        is_plain: whether the copy is plain, as the module's docstring defines it.
         size: a rough measure of the work that the copy took, in attributes.
     """
 
@@ -58,14 +67,16 @@ class ShallowCopy(NamedTuple):
 def copy_shallowly(value: Any, *, is_public: bool) -> ShallowCopy:
     """Return a shallow copy of a value. With `is_public`, leave out its private attributes."""
     kind, items = kind_of(value), items_of(value)
-    # A class that is defined in Python normally has `__weakref__`, so this finds container subclasses that can have
-    # attributes.
+    # A subclass of a container can have attributes besides its items. A class that is defined in Python normally has
+    # the attribute `__weakref__`, and a built-in container does not, so that tells the two apart.
     has_attributes = kind in ("record", "object") or (kind != "array" and hasattr(type(value), "__weakref__"))
+    # `items_of` returns None for these classes. Their items are tracked through the attribute that holds them.
     is_wrapper = isinstance(value, UserDict | UserList | ChainMap)
     attributes = attributes_of(value) if has_attributes or is_wrapper else {}
     if is_public:
         attributes = public_attributes(attributes)
     parts = _compound_parts(items) + _compound_parts(attributes)
+    # A record that also has items, because it derives from a container, is not plain.
     is_whole_record = kind == "record" and items is None and not is_public
     is_plain = (type(value) in _BUILTINS or is_whole_record) and LIVE_KINDS.isdisjoint(map(kind_of, parts))
     size = 1 + len(attributes) + len(items or ()) // _ITEMS_PER_ATTRIBUTE
@@ -110,8 +121,9 @@ class ChangeDetector:
     Values are compared by identity, so that no `__eq__` can hide a change. Only keys and the members of sets are
     compared by equality.
 
-    For speed, the contents of all holders are concatenated into three flat lists: lengths, keys and values. The
-    constructor builds them from the copies, and `is_unchanged` builds them from the holders, in the same order:
+    Empty containers and sets are checked separately. For speed, the contents of all other holders are concatenated into
+    three flat lists: lengths, keys and values. The constructor builds the *expected* lists from the copies, and
+    `is_unchanged` builds the current lists from the holders. Both must take the holders in this order, left to right:
 
                    lists   dicts   `__dict__` of models   other records   slots of models
         lengths      x       x              x                   x
@@ -135,37 +147,45 @@ class ChangeDetector:
     """
 
     def __init__(self, copies: Collection[ShallowCopy]) -> None:
+        # First, what `is_unchanged` will read: the holders themselves, and views that follow their changes. A plain
+        # copy without items is that of a record.
         containers = [copy for copy in copies if copy.items is not None]
         non_empty = [copy for copy in containers if copy.items]
         self._empty = [copy.holder for copy in containers if not copy.items]
         # Tuples and frozensets cannot change, so they need no check.
         self._sets, self._expected_members = _holders_and_items(set, non_empty)
-        live_dicts, expected_dicts = _holders_and_items(dict, non_empty)
-        live_lists, expected_lists = _holders_and_items(list, non_empty)
-        models, records = _models_and_other_records(copies)
+        dict_holders, expected_dicts = _holders_and_items(dict, non_empty)
+        list_holders, expected_lists = _holders_and_items(list, non_empty)
+        models, other_records = _models_and_other_records(copies)
         self._models = [copy.holder for copy in models]
-        self._records = [copy.holder for copy in records]
-        self._dicts = [*live_dicts, *map(DICT_OF, self._models)]
-        self._value_views = [*live_lists, *map(dict.values, self._dicts)]
+        self._records = [copy.holder for copy in other_records]
+        self._dicts = [*dict_holders, *map(DICT_OF, self._models)]
+        self._value_views = [*list_holders, *map(dict.values, self._dicts)]
 
+        # Second, what it must find there. A record counts as the dict of its attributes. The list of holders, `_dicts`,
+        # omits the other records, because `is_unchanged` has to read their attributes afresh.
         expected_dicts += [_without_slots(copy.attributes) for copy in models]
-        expected_dicts += [copy.attributes for copy in records]
+        expected_dicts += [copy.attributes for copy in other_records]
         # The `__dict__` itself is included, because a view would not show that it was replaced.
-        slots = [(DICT_OF(copy.holder), *map(copy.attributes.get, _MODEL_SLOTS)) for copy in models]
+        expected_slots = [(DICT_OF(copy.holder), *map(copy.attributes.get, _MODEL_SLOTS)) for copy in models]
         self._expected_lengths = list(map(len, expected_lists + expected_dicts))
+        # Flattening dicts yields their keys.
         self._expected_keys = flatten(expected_dicts)
-        self._expected_values = flatten(chain(expected_lists, map(dict.values, expected_dicts), slots))
+        self._expected_values = flatten(chain(expected_lists, map(dict.values, expected_dicts), expected_slots))
 
     def is_unchanged(self) -> bool:
         """Return whether every holder still contains the same objects as its shallow copy."""
+        # A container that was empty is true once it has an item.
         if any(self._empty) or self._sets != self._expected_members:
             return False
-        records = list(map(attributes_of, self._records))
-        if list(map(len, self._value_views + records)) != self._expected_lengths:
+        record_attributes = list(map(attributes_of, self._records))
+        if list(map(len, self._value_views + record_attributes)) != self._expected_lengths:
             return False
-        if flatten(self._dicts + records) != self._expected_keys:
+        if flatten(self._dicts + record_attributes) != self._expected_keys:
             return False
-        values = chain.from_iterable([*self._value_views, *map(dict.values, records), *map(_SLOTS_OF, self._models)])
+        values = chain.from_iterable(
+            [*self._value_views, *map(dict.values, record_attributes), *map(_SLOTS_OF, self._models)]
+        )
         return all(map(is_, values, self._expected_values))
 
 
@@ -201,10 +221,12 @@ def _models_and_other_records(copies: Collection[ShallowCopy]) -> tuple[list[Sha
 
 
 def _has_only_model_slots(cls: type) -> bool:
+    """Return whether neither a class nor any of its bases, other than `BaseModel`, declares a slot."""
     return not any(vars(base).get("__slots__") for base in cls.__mro__ if base is not BaseModel)
 
 
 def _without_slots(attributes: dict[str, Any]) -> dict[str, Any]:
+    """Return those attributes of a model that are in its `__dict__`."""
     return {name: value for name, value in attributes.items() if name not in _MODEL_SLOTS}
 
 

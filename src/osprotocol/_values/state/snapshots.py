@@ -1,16 +1,16 @@
 """Takes snapshots of everything that can be reached from an object, and finds what has changed between two of them.
 
-The runtime takes a snapshot before and after a step to learn what the step has changed in place. A snapshot is not a
-deep copy. It has one shallow copy (`ShallowCopy`) of each container or object, which is called the copy's *holder*.
-Holders are matched by identity, so a difference names the very object that has changed.
+To learn what a step has changed in place, `_runtime/shared_state.py` has a `Snapshot` from before the step, calls its
+`retake` afterwards, and asks the earlier snapshot for its `differences` to the later one. `patches.py` stores those.
 
-Snapshots are taken often, so `Snapshot.retake` reuses the copies of unchanged holders. It can do that for *plain*
-copies: those of built-in containers, models and dataclasses that hold only data. They are grouped in *sections*, each
-of which is checked at once.
+A snapshot is not a deep copy. It has one `ShallowCopy` (`shallow_copies.py`) of each container or object.
 
-The *parts* of a holder are its items and attributes other than JSON scalars. `inspection/kinds.py` defines the *kinds*
-of values, such as "record" (a model, a dataclass or the like) and "atom" (immutable, without parts). `patches.py`
-stores the differences.
+- The *holder* of a copy is its original. Holders are matched by *address* (`object_id`), so a difference names the very
+  object that has changed.
+- The *parts* of a holder are its items and attributes other than JSON scalars.
+- A copy is *plain* if its holder is a built-in container, a model or a dataclass, and directly holds only data.
+- A *section* is a group of plain copies whose holders are checked for changes at once. Snapshots are taken often, so
+  `retake` *inherits* the unchanged sections instead of copying their holders again.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ class Difference(NamedTuple):
 
     Attributes:
         node: the holder's location in the earlier snapshot.
-        part: which of the two has changed.
+        part: whether the holder's items or its attributes have changed. This is not a part in the module's sense.
         before: the earlier shallow copy. Attributes are a dict. Items are a dict, a list or a set, or bytes that
             identify the content of an array, buffer or stream.
         after: the later shallow copy, in the same form.
@@ -91,7 +91,8 @@ class Difference(NamedTuple):
     def span(self) -> tuple[int, int, int]:
         """For a list, the changed slice as ``(start, old_end, new_end)``.
 
-        ``after[start:new_end]`` has replaced ``before[start:old_end]``.
+        ``after[start:new_end]`` has replaced ``before[start:old_end]``. From ``[a, b, c]`` to ``[a, x, y, c]``, the
+        span is ``(1, 2, 3)``. Several separate changes become one slice that covers them all.
         """
         before, after = self.before, self.after
         start, shorter = 0, min(len(before), len(after))
@@ -126,8 +127,8 @@ class Snapshot:
         extent_of: returns which attributes of an object are tracked. All attributes of the root are.
         skips: returns whether to leave out a part, together with everything inside it.
         unchanged_sections: for `retake`, the sections of an earlier snapshot whose copies can be reused.
-        covered_parts: for `retake`, the parts of the earlier root, if those sections have exactly what can be reached
-            from them.
+        covered_parts: for `retake`, the parts of the earlier root, if `unchanged_sections` has exactly the copies of
+            all that can be reached from these parts. Otherwise empty.
 
     Attributes:
         copies: the copies by the address of their holders. That of the root comes first.
@@ -157,6 +158,7 @@ class Snapshot:
         self.size = 0
         self._inherited_sections = unchanged_sections
         self._has_cycle_to_root = False
+        # The lambda takes the place of `extent_of`, so that all attributes of the root are tracked.
         self._root_copy = _copy_if_tracked(lambda _: "all", skips, root)
         if self._root_copy is not None:
             self._copy_parts(self._root_copy, covered_parts, partial(_copy_if_tracked, extent_of, skips))
@@ -169,8 +171,9 @@ class Snapshot:
         inherited_copies = _copies_in(self._inherited_sections)
         root_address = object_id(root_copy.holder)
         self._add(root_address, root_copy)
-        # If the root begins with the same parts as before, everything inherited is still reachable. It is then adopted
-        # without a traversal, and only the new parts are visited.
+        # A shortcut for a root that has only been appended to: if it begins with the same parts as before, every
+        # inherited copy is still reachable. These copies are then adopted without a traversal, and only the new parts
+        # are visited.
         has_only_grown = (
             bool(covered_parts)
             and root_address not in inherited_copies
@@ -185,6 +188,7 @@ class Snapshot:
             part_address = object_id(part)
             if part_address in copies:
                 self._has_cycle_to_root |= part_address == root_address
+            # The copy is None for a part that is not tracked.
             elif copy := inherited_copies.get(part_address) or copy_part(part):
                 self._add(part_address, copy)
                 pending += copy.parts
@@ -211,6 +215,9 @@ class Snapshot:
         unchanged = [section for section in self._sections if section.detector.is_unchanged()]
         # This holds if every copy except the root's is in an unchanged section.
         are_parts_unchanged = sum(len(section.copies) for section in unchanged) == len(self.copies) - 1
+        # There are three outcomes. If anything below the root may have changed, traverse all of the data, and reuse the
+        # copies in the unchanged sections. If nothing has changed at all, this snapshot is still right. If only the
+        # root has changed, `covered_parts` lets the new snapshot try its shortcut.
         if root_copy is None or not (root_copy.is_plain and are_parts_unchanged) or self._has_cycle_to_root:
             return Snapshot(name, root, extent_of, unchanged_sections=unchanged)
         if root is root_copy.holder and ChangeDetector([root_copy]).is_unchanged():
@@ -230,6 +237,7 @@ class Snapshot:
         return sections
 
     def __contains__(self, value: Any) -> bool:
+        """Return whether this very object is a holder in the snapshot."""
         return object_id(value) in self.copies
 
     def node_of(self, holder: Any) -> Node:
@@ -305,7 +313,10 @@ def _segments_in(copy: ShallowCopy) -> Iterator[tuple[Any, Any]]:
 
 
 def _has_same_parts(before: Any, after: Any) -> bool:
-    """Return whether two shallow copies have the same parts in the same order, as `is_same` compares them."""
+    """Return whether the items or attributes from two shallow copies are the same, scalars included.
+
+    Lists and dicts are compared in order, by `is_same`. Sets, bytes and None are compared by equality.
+    """
     if not isinstance(before, dict | list):
         return bool(before == after)
     if len(before) != len(after):

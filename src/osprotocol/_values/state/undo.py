@@ -1,8 +1,9 @@
 """Undoes one step's changes to shared objects, and keeps what other steps have changed since.
 
-When a step finishes, its record includes the changes of steps that are still running beside it. If such a step is
-interrupted and runs again, it would make its changes twice. So the record also has an *undo* for each of them, which
-`_runtime/shared_state.py` applies before the step runs again.
+When a step finishes, its journal record includes the changes of steps that are still running beside it. If such a step
+is interrupted and runs again, it would make its changes twice. So the record also has an *undo* for each of these
+changes, which has nothing to do with the undos of a saga. `_runtime/shared_state.py` calls `undo_of` when it writes
+the record, `prepare_undo` when it replays the record, and the prepared function before the step runs again.
 
 An undo is a JSON object whose key ``at`` is the path of the *holder*, the container or object that was changed. Paths
 and values are written as in `patches.py`. Stored steps have these forms:
@@ -69,10 +70,12 @@ def undo_of(difference: Difference, snapshot: Snapshot) -> Change | None:
     node = snapshot.node_of(difference.node.holder)
     before, after = difference.before, difference.after
     undo: Change
+    # The class of the shallow copy selects the form. Attributes are a dict too, and a deque is a list.
     if isinstance(after, dict):
         sides = ("before", before), ("after", after)
-        keys = {key: {name: side[key] for name, side in sides if key in side} for key in difference.keys}
-        undo = {"keys" if difference.part == "items" else "attributes": keys}
+        # For example, ``{"count": {"before": 1, "after": 3}, "new_key": {"after": 5}}``.
+        sides_by_key = {key: {name: side[key] for name, side in sides if key in side} for key in difference.keys}
+        undo = {"keys" if difference.part == "items" else "attributes": sides_by_key}
     elif isinstance(after, list):
         start, end, new_end = difference.span
         undo = {"from": start, "added": after[start:new_end], "removed": before[start:end]}
@@ -99,6 +102,7 @@ def _apply_undo(holder: Any, undo: _DecodedUndo) -> None:
     if "attributes" in undo:
         put_attributes(holder, _reverted_values(attributes_of(holder), undo["attributes"]))
     elif "keys" in undo:
+        # An empty order moves no keys, so a key that the step has deleted returns at the end.
         put_items(holder, _reverted_values(items_of(holder), undo["keys"]), order=[])
     elif "from" in undo:
         items = items_of(holder)
@@ -107,9 +111,11 @@ def _apply_undo(holder: Any, undo: _DecodedUndo) -> None:
             indexes = [index for index, item in enumerate(items) if _is_same_value(item, added)]
             if indexes:
                 del items[min(indexes, key=lambda index: abs(index - undo["from"]))]
+        # Insert the items that the step has removed.
         items[undo["from"] : undo["from"]] = undo["removed"]
         put_list(holder, items)
     else:
+        # The holder is a set. Undoing swaps the two lists.
         put_members(holder, added=undo["removed"], removed=undo["added"])
 
 
@@ -129,16 +135,16 @@ def _reverted_values(current: dict[Any, Any], sides_by_key: dict[Any, _Sides]) -
     """
     reverted = {}
     for key, sides in sides_by_key.items():
-        value = current.get(key, ABSENT)
+        current_value = current.get(key, ABSENT)
         before: Any = sides.get("before", ABSENT)
         after: Any = sides.get("after", ABSENT)
         initial_count = 0 if before is ABSENT else before
-        if _is_same_value(value, after):
+        if _is_same_value(current_value, after):
             reverted[key] = before
-        elif all(type(operand) in _NUMBERS for operand in (initial_count, after, value)):
-            reverted[key] = value - (after - initial_count)
-        elif _was_appended_to(before, after, value):
-            reverted[key] = before + value[len(after) :]
+        elif all(type(operand) in _NUMBERS for operand in (initial_count, after, current_value)):
+            reverted[key] = current_value - (after - initial_count)
+        elif _was_appended_to(before, after, current_value):
+            reverted[key] = before + current_value[len(after) :]
     return reverted
 
 

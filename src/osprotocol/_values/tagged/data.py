@@ -11,12 +11,13 @@ other keys of a tagged object are:
     http     a request, a response or headers; see `http_messages.py`
     fields   the attributes; a model also has ``set`` (the fields that were set), ``extra`` and ``private``
 
-The form depends on the value's *kind*, which `inspection/kinds.py` defines. Shared and cyclic references survive:
-mutable objects are numbered from 0 in the order in which they are written, and ``{"$type": "same", "value": 3}`` refers
-to number 3. `TaggedWriter` and `TaggedReader` must therefore number the same objects, each before its parts:
+The form depends on the value's *kind*, which `inspection/kinds.py` assigns; the table below has all kinds. The *parts*
+of a value are its items and attributes. Shared and cyclic references survive: mutable objects are numbered from 0 in the
+order in which they are written, and ``{"$type": "same", "value": 3}`` refers to number 3. `TaggedWriter` and
+`TaggedReader` must therefore call `_remember` for the same objects, each before its parts:
 
     kind                                        form                                 numbered
-    atom: a number, date, enum member...        JSON's own, scalar, or by `Codec`    no
+    atom: a number, date, range, enum member    JSON's own, scalar, or by `Codec`    no
     tuple, frozenset and their subclasses       value or items                       no
     any other sequence, set or mapping          JSON's own, value or items           yes
     record: a model, dataclass or namespace     fields                               yes
@@ -77,7 +78,8 @@ class UnstorableError(Exception):
 class TaggedWriter:
     """Writes values as tagged JSON data. Objects that the values of one writer share stay shared.
 
-    Subclasses override `_write_live_object` to store more kinds of objects.
+    `ExceptionWriter` (`exceptions.py`) and `ObjectWriter` (`objects.py`) override `_write_live_object`, to also store
+    exceptions and instances of plain classes.
 
     Args:
         depth: how deeply the values are already nested in an enclosing value.
@@ -102,7 +104,8 @@ class TaggedWriter:
         cls: type = type(value)
         if cls is float and not math.isfinite(value):
             return {TYPE_KEY: "float", "value": repr(value)}
-        # A scalar that JSON cannot hold, such as a string that is not valid Unicode, continues to `_write_atom`.
+        # `find_problem` says why JSON cannot hold a value, such as a string that is not valid Unicode. Such a scalar
+        # continues to `write_with_codec`, which rejects it.
         if cls in SCALARS and find_problem(value) is None:
             return value
         if id(value) in self._written:
@@ -118,8 +121,13 @@ class TaggedWriter:
             self._depth -= 1
 
     def _write_by_kind(self, value: Any) -> Any:
-        """Write a value that is neither a JSON scalar nor a reference to an earlier object."""
+        """Write a value that is neither a JSON scalar nor a reference to an earlier object.
+
+        Each form has its counterpart in `TaggedReader.read` or `TaggedReader._read_tagged`. A new form for an atom
+        belongs in `_write_atom`, because atoms return before the tests of classes below.
+        """
         cls: type = type(value)
+        # `base` is the standard container that the class is or derives from, such as `dict` or `deque`; otherwise None.
         kind, base = kind_of_class(cls), container_base_of(cls)
         if kind in LIVE_KINDS:
             return self._write_live_object(value)
@@ -139,6 +147,7 @@ class TaggedWriter:
             return {TYPE_KEY: cls.__name__, "value": self._write_items(value, base)}
         if base is not None:
             return self._write_container(value, base)
+        # The three wrappers keep their items in an attribute. What has no fields is a buffer, an array or a view.
         has_fields = kind == "record" or isinstance(value, UserDict | UserList | ChainMap)
         return self._write_fields(value) if has_fields else write_with_codec(value, self.lost)
 
@@ -156,6 +165,7 @@ class TaggedWriter:
     def _write_atom(self, value: Any) -> dict[str, Any]:
         """Write an immutable value without parts, such as a date, an enum member or an instance of a `str` subclass."""
         cls: type = type(value)
+        # `base` is None unless the class is a proper subclass of one of these four.
         base: Any = next((base for base in (str, int, float, bytes) if base in cls.__mro__[1:]), None)
         # Enum members and numpy scalars may derive from these bases too, but the codec has forms of its own for them.
         if base is None or isinstance(value, Enum) or cls.__module__.startswith("numpy"):
@@ -212,17 +222,20 @@ def write_with_codec(value: Any, lost: list[str]) -> dict[str, Any]:
     """
     cls: type = type(value)
     try:
+        # The class is looked up by its stored name, as the reader will do. "a value" is how the codec's errors name the
+        # value.
         text, restored = Codec[Any](class_named(stored_class_name(cls)), "a value").dump(
             value, lambda _, losses: lost.extend(f"a part of a {cls.__name__} ({loss.text})" for loss in losses)
         )
     except (OSProtocolError, LookupError):
         raise UnstorableError(value) from None
+    # `canonical` reduces a value to JSON, so that arrays and classes without an `__eq__` can be compared too.
     if type(restored) is not cls or canonical(restored) != canonical(value):
         raise UnstorableError(value)
     # `canonical` sees only the mask of a secret such as a `SecretStr`, so the secret itself is compared too.
     if hasattr(value, "get_secret_value") and restored != value:
         raise UnstorableError(value)
-    # The form that digests cover has only the type metadata that reading the value needs.
+    # `digest_form` is borrowed here to drop the type metadata that reading the value does not need.
     text = digest_form(text)
     # Store parsed data instead of text if that loses nothing, so that secrets in it are redacted like any others.
     data = decode(text)
@@ -269,10 +282,12 @@ class TaggedReader:
         if name == "bytearray":
             return self._remember(bytearray.fromhex(data["value"]))
         if name in _BUILTIN_CONTAINER_BY_TAG:
+            # A built-in container has its items under "value", where a subclass has them under "items".
             return self._read_container(_BUILTIN_CONTAINER_BY_TAG[name], {"items": data["value"]})
         cls = class_named(name)
         if "scalar" in data:
             plain = self.read(data["scalar"])
+            # For a subclass of `str`, this is ``str.__new__(cls, plain)``, which bypasses the subclass's constructor.
             return self._set_attributes(type(plain).__new__(cls, plain), data)
         if "items" in data:
             return self._read_container(cls, data)
@@ -280,6 +295,7 @@ class TaggedReader:
             return self._read_fields(cls, data)
         if kind_of_class(cls) in LIVE_KINDS:
             return self._read_live_object(cls, data)
+        # What remains was written by `write_with_codec`. Of that, the writer has numbered all but the atoms.
         value = Codec[Any](cls, "a value").load(data.get("json") or encode(data["value"]))
         return value if kind_of(value) == "atom" else self._remember(value)
 
@@ -290,6 +306,7 @@ class TaggedReader:
 
     def _read_live_object(self, cls: type, data: dict[str, Any]) -> Any:
         """Read an object that `TaggedWriter._write_live_object` wrote."""
+        # The class was data when the value was written, or the value needs the reader of a subclass.
         if "http" not in data:
             raise LookupError(f"the class {stored_class_name(cls)} is not one of data")
         return http_messages.load_message(cls, data["http"])
@@ -298,6 +315,7 @@ class TaggedReader:
         """Create a container and fill it with the methods of its built-in base, so that a subclass's do not run."""
         base = container_base_of(cls)
         if base in (tuple, frozenset):
+            # As in the writer, these two get no number.
             container = base.__new__(cls, [self.read(item) for item in data["items"]])
         else:
             container = self._remember(base.__new__(cls))
@@ -324,6 +342,7 @@ class TaggedReader:
         instance = self._remember(base.__new__(cls))
         attributes = self._read_values(data["fields"])
         if issubclass(cls, BaseModel):
+            # pydantic expects None, and not an empty dict, where the writer found None.
             for key in ("extra", "private"):
                 part_by_name = self._read_values(data[key]) if key in data else None
                 object.__setattr__(instance, f"__pydantic_{key}__", part_by_name)

@@ -1,9 +1,13 @@
 """Converts exceptions to JSON and back, so that a replay can raise the exception that a step raised.
 
-An exception is rebuilt from its state without calling its constructor, which may need arguments that the exception does
-not keep. The state has three parts: `args`, the *attributes* in its `__dict__`, and its *native fields*, which live in
-slots or in C, such as `OSError.filename`. An exception declares no types for these, so they are written with the type
-tags of `data.py`. A part that cannot be stored is dropped and reported, and the rest of the exception is kept.
+`_runtime/operations/steps/failures.py` stores a step's exception with `dump_exception`, and rebuilds it with
+`load_exception`. For an exception inside another value, `ExceptionWriter` and `ExceptionReader` call these two.
+
+An exception is rebuilt without calling its constructor, which may need arguments that the exception does not keep. Its
+*state* consists of its `args`, the *attributes* in its `__dict__`, and its *native fields*, which live in slots or in
+C, such as `OSError.filename`. A *part* is one argument, attribute or native field. An exception declares no types for
+its parts, so they are written with the type tags of `data.py`. A part that cannot be stored is dropped and reported,
+and the rest of the exception is kept.
 """
 
 from __future__ import annotations
@@ -34,6 +38,7 @@ class ExceptionWriter(TaggedWriter):
         if not isinstance(value, BaseException):
             return super()._write_live_object(value)
         state = dump_exception(value, self.lost, self._depth)
+        # Rebuild the exception as a trial, so that the writer fails now instead of the reader in a replay.
         if _build_exception(type(value), state) is None:
             raise UnstorableError(value)
         return {TYPE_KEY: stored_class_name(type(value)), "value": state}
@@ -42,14 +47,15 @@ class ExceptionWriter(TaggedWriter):
 class _PartWriter(ExceptionWriter):
     """Writes one part of an exception, keeping encrypted fields encrypted.
 
-    A field is encrypted by its class's serializers, which writing a record attribute by attribute would bypass. A
-    record that may have such a field is therefore written by the codec of its class.
+    A part may contain a *record*, a model or dataclass, whose pydantic serializers encrypt a field. Writing the record
+    attribute by attribute would bypass them. A record that may have such a field is therefore written by its `Codec`.
     """
 
     def _write_fields(self, value: Any) -> dict[str, Any]:
         if is_hidden_by_serializers(value, type(value)):
             # If the record does not come back the same, its serializers lose something rather than encrypt it.
             with suppress(UnstorableError):
+                # A separate list, so that a failed try reports no losses.
                 lost: list[str] = []
                 data = write_with_codec(value, lost)
                 self.lost += lost
@@ -99,7 +105,9 @@ def dump_exception(error: BaseException, lost: list[str], depth: int = 0) -> dic
                 lost.extend(writer.lost)
         return data_by_name
 
+    # The budget is spent in this order: arguments, attributes, native fields.
     args = dump_storable({f"args[{index}]": argument for index, argument in enumerate(error.args)})
+    # Of the names with two leading underscores, only the notes of `add_note` are stored.
     attributes = {name: attribute for name, attribute in vars(error).items() if name == "__notes__" or name[:2] != "__"}
     fields = _validation_fields(error, lost, depth) if isinstance(error, ValidationError) else native_fields(error)
     state = {
@@ -213,6 +221,7 @@ def allocate_exception(cls: type[Any], args: list[Any]) -> Any:
     The class's own `__new__` may need other arguments, or return another class as that of `OSError` does. The `__new__`
     of each base is then tried in turn.
     """
+    # The first entry is the class itself. The last is `object`, which cannot create an exception.
     for base in cls.__mro__[:-1]:
         with suppress(TypeError, ValueError):
             error = base.__new__(cls, *args)
