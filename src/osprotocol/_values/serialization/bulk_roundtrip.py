@@ -2,11 +2,11 @@
 
 This is the fast path of `RoundTrip` in `roundtrip.py`, and must produce the same *notes*: the facts that JSON lost and
 that loading has to restore (`restoration.py` lists them). A *column* is a list of values with the same role, such as
-one field of all rows, which can be compared with a few calls into C. Only the case in which nothing is lost is handled
-here. Anything else raises `NotColumnarError`, and `RoundTrip` then compares item by item.
+one field of all rows, which can be compared with a few calls into C. Only values that the notes restore completely are
+handled here. Anything else raises `NotColumnarError`, and `RoundTrip` then compares item by item.
 
-`inspection/kinds.py` defines the *kinds* of values, such as "record" (a model, a dataclass or the like) and "atom"
-(immutable, without parts).
+`ColumnComparer.compare` splits a column by class. It takes containers and *records* (models and dataclasses) apart into
+further columns, and calls itself for those, until only scalars and *atoms* (immutable values such as dates) remain.
 """
 
 from __future__ import annotations
@@ -69,8 +69,10 @@ class ColumnComparer:
         """Return the notes for values that all have the class `cls`."""
         if cls in EQUALITY_SAFE_CLASSES or (cls is datetime and _are_plain_datetimes(values)):
             return _require_equal(values, loaded)
+        # The very same objects came back, as enum members do.
         if all(map(is_, values, loaded)):
             return [None] * len(values)
+        # NaN and infinity are left to `_compare_atoms`.
         if cls is Decimal and all(map(Decimal.is_finite, values + loaded)):
             return _require_equal(values, loaded)
         if cls is list or cls is tuple:
@@ -86,6 +88,7 @@ class ColumnComparer:
         all_notes = list(map(self._compare_atom, values, loaded))
         if None in all_notes:
             raise NotColumnarError
+        # None has two meanings: from `_compare_atom` it is a failure, and in the result it stands for empty notes.
         return [notes or None for notes in all_notes]
 
     def _compare_records(self, cls: type, values: list[Any], loaded: list[Any], depth: int) -> list[Notes | None]:
@@ -94,8 +97,10 @@ class ColumnComparer:
             raise NotColumnarError
         if cls is dict:
             return self._compare_tables(DictTable(values), DictTable(loaded), depth)
+        # This raises NotColumnarError for any class other than a model or a dataclass.
         table = columns.field_table(cls, values)
         is_dataclass_with_dict = cls.__dictoffset__ and not issubclass(cls, BaseModel)
+        # The first row has the names of the fields. Flattening the instance dicts yields the names of all attributes.
         if is_dataclass_with_dict and not set(table.dicts[0]).issuperset(flatten(map(columns.DICT_OF, values))):
             raise NotColumnarError  # An attribute that is not a field may be lost.
         notes = self._compare_tables(table, columns.field_table(cls, loaded), depth)
@@ -136,8 +141,9 @@ class ColumnComparer:
             column_notes = self.compare(values, loaded, depth)
             if any(column_notes):
                 row_indexes = table.align_with_column(list(range(len(notes))))
-                rows = zip(row_indexes, keys, column_notes, strict=True)
-                for row_index, key, note in compress(rows, column_notes):
+                cells = zip(row_indexes, keys, column_notes, strict=True)
+                # Visit only the values that have notes, and file each under its row and key.
+                for row_index, key, note in compress(cells, column_notes):
                     notes[row_index] = notes[row_index] or {"fields": {}}
                     notes[row_index]["fields"][key] = note
         return notes
@@ -151,7 +157,10 @@ def _require_equal(values: list[Any], loaded: list[Any]) -> list[Notes | None]:
 
 
 def _are_plain_datetimes(datetimes: list[datetime]) -> bool:
-    """Return whether JSON fully describes these datetimes: none has a fold, or a time zone with a name."""
+    """Return whether JSON fully describes these datetimes: none has a fold, or a time zone with a name.
+
+    `TzInfo` is the fixed offset that pydantic itself reads from JSON.
+    """
     zones = list(map(attrgetter("tzinfo"), datetimes))
     # Most datetimes share a few zone objects, so check each object only once.
     distinct = dict(zip(map(columns.object_id, zones), zones, strict=True)).values()

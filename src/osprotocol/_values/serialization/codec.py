@@ -1,15 +1,16 @@
 """`Codec` converts the values of one declared type, such as a step's result, to stored JSON and back.
 
-A replay gets the stored value instead of the original, so `Codec.dump` reads each value back and compares the two. A
-difference that can be undone, such as a time zone's name, becomes a *note* in the type metadata that follows the JSON.
-A difference that leaves the value usable is reported as a *loss*. Any other is rejected, with the path of the part.
+A replay gets the stored value instead of the original, so `Codec.dump` makes sure that the value comes back:
+
+1. `_validate_for_writing` converts the value to the type. For a step's result, `drain` does this ahead of `dump`.
+2. `_write_and_check` writes the JSON, reads it back and compares, with each `_WriteStrategy` until one works.
+3. `_with_metadata` appends the *notes*: the differences that `load` can undo, such as a time zone's name
+   (`restoration.py`). Another difference is reported as a *loss* if the value stays usable, and is rejected otherwise.
 
 *Plain* data consists only of JSON's own classes (`JSON_CLASSES`), and skips most checks. An *undeclared* value has the
 type `Any`. The *provenance* is the note that records which classes were written, so that a union reads back the same
-ones. The `classes` that methods pass around are all the classes in a value before validation.
-
-`dump` has three stages: `_validate_for_writing`, `_write_and_check`, which tries each `_WriteStrategy` until the value
-comes back, and `_with_metadata`. `restoration.py` lists the notes, and `inspection/kinds.py` the kinds of values.
+ones. `classes` are all the classes in a value before validation. `CompiledType` (`compiled_type.py`) has pydantic's
+validators for the type, and the facts, such as `is_simple`, that let a check be skipped.
 """
 
 from __future__ import annotations
@@ -217,6 +218,7 @@ class Codec(Generic[T]):
         """
         if self._compiled is None:
             compiled = self._compile()
+            # Every value would contain this class of `pydantic.v1`, which is not supported.
             if compiled.v1_class is not None:
                 raise WorkflowDefinitionError(self.what, v1_problem(compiled.v1_class))
             self._compiled = compiled
@@ -298,6 +300,7 @@ class Codec(Generic[T]):
             InvalidValueError: the data does not fit the type, or its type metadata is damaged.
         """
         if len(data) > _GC_PAUSE_BYTES and gc.isenabled():
+            # The inner call finds the collector off, and continues below. It must not reach a subclass's `load` again.
             return with_gc_paused(Codec.load, self, data)  # type: ignore[no-any-return]
         notes = self._with_restore_errors(notes_in, data) if has_metadata(data) else None
         if self.annotation is Any:
@@ -368,6 +371,7 @@ class Codec(Generic[T]):
         valid, classes = value if type(value) is _PreparedValue else self._validate_for_writing(value, budget=None)
         checked = self._write_and_check(valid, classes)
         secrets_schema = self._compiled.secrets_schema if self._compiled else None
+        # `secrets_schema` is None unless the type declares a secret field, whose location must be stored too.
         if checked.is_stable and not secrets_schema:  # Most values are plain data, with no notes and no losses.
             return StableDump((checked.data, checked.loaded))
         data = self._with_metadata(checked, valid, classes, secrets_schema)
@@ -375,7 +379,7 @@ class Codec(Generic[T]):
         if losses and report is not None:
             report(self.what, losses)
         if self._is_input and self._can_write_unsorted(classes):
-            # Releases up to 0.3.0 did not sort sets. Attach that JSON too, since a stored run or digest may have it.
+            # Old releases only: up to 0.3.0, sets were not sorted. Attach that JSON too, which a stored run may have.
             data = with_unsorted_json(data, self.dump, value)
         return StableDump((data, checked.loaded)) if checked.is_stable else (data, checked.loaded)
 
@@ -401,6 +405,7 @@ class Codec(Generic[T]):
 
         If none does, the outcome of the usual strategy is returned, or its error is raised.
         """
+        # pydantic cannot write pandas' NaT and Timedelta. `writable` has substitutes; `value` is what must come back.
         writable = value if classes <= JSON_CLASSES else with_plain_times(value, classes, self.what)
         strategies: tuple[_WriteStrategy, ...] = (_USUAL_STRATEGY,) if self.annotation is Any else _STRATEGIES
         if bytes in classes:
@@ -410,6 +415,7 @@ class Codec(Generic[T]):
             try:
                 checked = self._check_round_trip(value, classes, self.write(writable, strategy), strategy)
             except InvalidValueError as error:
+                # Only the first outcome is kept, which is that of the usual strategy.
                 usual_outcome = usual_outcome or error
                 continue
             # Changes are acceptable, but keep looking if they may come from aliases or a constructor, which the exact
@@ -487,6 +493,7 @@ class Codec(Generic[T]):
         budget = IteratorBudget(self.what, "VALUE_BYTES")
         is_iterator = type(value) not in (dict, list) and is_single_use(value) and isinstance(value, Iterable)
         if is_iterator and (get_origin(self.annotation) or self.annotation) in (list, tuple, set, frozenset):
+            # The whole result is an iterator: read it into a list, and validate that list.
             return self.drain(budget.drain(value))
         try:
             # This is a faster way to write `_PreparedValue(*...)`.
@@ -512,6 +519,7 @@ class Codec(Generic[T]):
         fallback = partial(to_json_data, unknown_classes=unknown_classes)
         try:
             if self._compiled is None or self.annotation is Any:
+                # NaN becomes null and so comes back unequal, which `_check_round_trip` then explains.
                 data = to_json(value, fallback=fallback, inf_nan_mode="null")
             else:
                 value = self._with_sets_sorted(value) if self._compiled.has_sets else value
@@ -599,6 +607,7 @@ class Codec(Generic[T]):
         compiled = None if self.annotation is Any else self._compiled
         round_trip = RoundTrip(compiled.excluded_fields if compiled else (), self._undeclared_paths)
         notes: Notes = self._with_restore_errors(round_trip.compare, value, loaded)
+        # `problems` are the differences that forbid storing the value; see `roundtrip.py`.
         if compiled and (round_trip.losses or round_trip.problems):
             # If the cause is a union that picked the wrong class, report that instead.
             compiled.declared_classes.reject_swapped_classes(self.what, count_classes(value), loaded)
@@ -624,6 +633,7 @@ class Codec(Generic[T]):
         """
         declared = self.prepare().declared_classes
         layout = layout_of(self._with_sets_sorted(value))
+        # With `exclude_unset`, any class may omit fields. Only the names of the classes are used here.
         irregular = declared.keys_by_class if strategy.exclude_unset else declared.irregular_classes
         # Include only the classes that occur in this value. Searching the layout's repr saves walking it.
         layout_text = repr(layout)
@@ -680,6 +690,7 @@ class Codec(Generic[T]):
         if (
             cls in LOSSLESS_TYPES
             or cls in PARSER_BY_CLASS
+            # A scalar of numpy or pandas.
             or scalars.name_of(cls) is not None
             or kind_of(value) == "array"
         ):
@@ -726,5 +737,6 @@ class CustomCodec(Codec[T]):
         return _PreparedValue(self._step_codec.dump(value), set()) if is_single_use(value) else value
 
     def dump(self, value: Any, report: LossReporter | None = None) -> tuple[bytes, T]:
+        # Here a `_PreparedValue` holds what the user's codec returned in `drain`. Losses are not reported.
         data, loaded = super().dump(value.value if type(value) is _PreparedValue else self._step_codec.dump(value))
         return data, self._step_codec.load(loaded)

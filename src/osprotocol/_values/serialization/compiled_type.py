@@ -5,8 +5,13 @@ fields that it then forbids, and it does not know arrays or attrs classes. Where
 *core schema* is adapted and compiled; the user's classes are left as they are. The core schema is pydantic's internal
 description of a type, a tree of dicts that are called *nodes* here. A *record* is a model, a dataclass or a TypedDict.
 
-`Codec` gets a `CompiledType` from `compiled_type`, which caches it. `to_json_data` writes the values that pydantic does
-not know.
+`Codec` (`codec.py`) gets a `CompiledType` from `compiled_type`, which caches it, and picks one of three validators:
+
+    usual   for Python data, and for most stored JSON
+    exact   for stored JSON that the usual one would misread, because of clashing aliases or a computing constructor
+    lazy    for Python data that contains iterators
+
+The last section converts the classes that pydantic does not know: `_converter` reads them, `to_json_data` writes them.
 """
 
 from __future__ import annotations
@@ -76,7 +81,10 @@ _SIMPLE_NODES: Final = frozenset(
 )
 """The node types whose valid values have nothing that `==` overlooks, such as a time zone."""
 _SIMPLE_IF_PLAIN_NODES: Final = _SIMPLE_NODES - {"default"} | {"any"}
-"""The same for input that has only JSON's own values. Under ``any`` they stay so, but a default may be anything."""
+"""The simple node types for *plain* input, which has only JSON's own values.
+
+Under ``any`` such values stay plain, but a default may be anything.
+"""
 _RECORDS: Final = ("model", "dataclass", "typed-dict")
 _UNCONDITIONAL_NODES: Final = (
     *_RECORDS,
@@ -109,8 +117,10 @@ class _NodeContext(NamedTuple):
         node_type = str(node.get("type"))
         cls = node.get("cls")
         config = getattr(cls, "model_config", None) or getattr(cls, "__pydantic_config__", {})
+        # A before, wrap or plain validator gets the raw input, and may build the instance from its JSON itself.
         may_convert = node_type.startswith("function-") and node_type != "function-after"
         allows_any_class = node_type != "typed-dict" and bool(config.get("arbitrary_types_allowed"))
+        # A tuple with a ``variadic_item_index``, such as ``tuple[X, ...]``, may be empty.
         has_fixed_parts = (
             node_type in (*_UNCONDITIONAL_NODES, "definitions", "lax-or-strict", "tuple")
             and "variadic_item_index" not in node
@@ -183,6 +193,8 @@ class CompiledType:
         self._classes: set[type] = set()
         """The models and dataclasses in the type."""
 
+        # The adapter is pydantic's `TypeAdapter`; None if pydantic accepts the type only with arbitrary classes
+        # allowed.
         self.schema, adapter = schema_of(annotation)
         self.json_schema = cache(partial(json_schema, self.schema))
         config = getattr(adapter, "_config", None) or {}
@@ -250,6 +262,7 @@ class CompiledType:
         Return the value, and whether the tags were needed to get it. `is_exact` selects `exact_validator` instead of
         `usual_validator`.
         """
+        # This stays None if the JSON cannot be read without tags. Otherwise `value` holds pydantic's own choice.
         untagged_layout = None
         with suppress(ValidationError):
             value = (self.exact_validator if is_exact else self.usual_validator).validate_json(data)
@@ -263,13 +276,16 @@ class CompiledType:
         if CLASS_TAG.encode() not in tagged_json and untagged_layout is not None:
             return value, False
         tagged_value = self._tagged_validator("exact" if is_exact else "usual").validate_json(tagged_json)
+        # If the tags lead to the same classes as pydantic's choice, they were not needed.
         return (value, False) if layout_of(tagged_value) == untagged_layout else (tagged_value, True)
 
     def is_rearranged(self, value: Any, data: bytes, provenance: Provenance) -> bool:
         """Return whether a serializer has moved a value's records, as by sorting, so that the provenance is wrong.
 
-        The JSON is read with the classes that the provenance assigns by position, and compared with the value.
+        The JSON is read with the classes that the provenance assigns by position, and compared with the value. If it
+        cannot be read that way, it counts as rearranged.
         """
+        # Searching the layout's `repr` saves walking it.
         if repr(ORDER_LABEL) not in repr(provenance.layout):
             return False  # No place in the value mixes classes, so the order does not matter.
         tree = from_json(data)
@@ -279,6 +295,7 @@ class CompiledType:
         return True
 
     def _compile_tagged(self, purpose: Purpose) -> Any:
+        """Compile the validator that obeys class tags (`declared_classes.py`). `_tagged_validator` caches it."""
         return self._compile(SchemaValidator, with_tags(self._adapt(self.schema, purpose)))
 
     def _compile(self, compiler: Any, schema: Node) -> Any:
@@ -304,10 +321,12 @@ class CompiledType:
         """
         node_type = node.get("type")
         serializer = _serializer_of(node)
+        # Only the field of a TypedDict has the key "required".
         self.has_optional_keys |= node.get("required") is False
         if node_type == "definition-ref" and (node["schema_ref"], context) not in seen:
             seen.add((node["schema_ref"], context))
             self._check(self._definition(node["schema_ref"]), context, seen)
+        # pydantic's `SecretStr` and its relatives are recognized by the name of their serializer.
         elif getattr(serializer, "__name__", "").startswith("_serialize_secret"):
             if context.is_in_every_value:
                 self.unstorable_reason = "it has a secret, and secrets are not stored"
@@ -324,6 +343,7 @@ class CompiledType:
                 self._check(inner, inner_context, seen)
 
     def _definition(self, ref: str) -> Node:
+        """Return the node that a ``definition-ref`` refers to. The root of the schema lists all such nodes."""
         return next(node for node in self.schema["definitions"] if node.get("ref") == ref)
 
     def _check_class(self, node: Node, context: _NodeContext) -> None:
@@ -337,6 +357,7 @@ class CompiledType:
             compiled_fields = _check_attrs(cls)
             self.has_user_serializers |= compiled_fields is not None and compiled_fields.has_user_serializers
             return
+        # Our converter or the user's serializer gives the class a JSON form.
         if _converter(cls) is not None or _serializer_of(node) is not None:
             return
         obstacle = f"{getattr(cls, '__name__', cls)} has no JSON form"
@@ -404,6 +425,7 @@ class CompiledType:
             if purpose == "lazy":
                 return wrap_node(list_node, partial(core_schema.no_info_wrap_validator_function, validate_iterable))
             return list_node
+        # Read an iterator into a list within the budget, before pydantic reads it without a limit.
         if node_type in _COLLECTIONS and purpose == "lazy" and not node.get("strict"):
             return wrap_node(node, partial(core_schema.no_info_before_validator_function, drain_if_lazy))
         if node_type in ("model-fields", "dataclass-args", "typed-dict"):
@@ -460,6 +482,7 @@ class CompiledType:
             if len(paths.possible) == 1:
                 continue
             preferred = preferred_by_name[name]
+            # A path is a list such as ``["user", "name"]``, so its first element is a key of the record's JSON object.
             taken_keys = {path[0] for other in fields.keys() - {name} for path in preferred_by_name[other]}
             fallbacks = [path for path in paths.possible if path not in preferred]
             usable_fallbacks = [path for path in fallbacks if path[0] not in taken_keys]
@@ -476,6 +499,8 @@ class CompiledType:
         # `_aliases` has listed the keys of each field as its aliases, so pydantic must read by those alone.
         if config.get("validate_by_alias") is False or (purpose == "exact" and config.get("validate_by_name")):
             node = {**node, "config": {**config, "validate_by_alias": True, "validate_by_name": False}}
+        # For a model with its own `__init__`, the exact validator reads the fields first, and runs `__init__`
+        # afterwards.
         if node.get("custom_init") and not node.get("root_model"):
             self.needs_exact.add("init")
             if purpose == "exact":
@@ -525,10 +550,11 @@ def _is_from_user(serializer: Any) -> bool:
 
 def _ignored_fields(node: Node) -> list[str]:
     """Return the dataclass fields that pydantic neither writes nor reads: those with ``init=False`` and no default."""
-    args = node["schema"]
-    if args["type"] != "dataclass-args":
+    fields_node = node["schema"]
+    # Another node, such as a validator, wraps the list of fields.
+    if fields_node["type"] != "dataclass-args":
         return []
-    schema_fields = {field["name"] for field in args["fields"]}
+    schema_fields = {field["name"] for field in fields_node["fields"]}
     return [field.name for field in dataclasses.fields(node["cls"]) if field.name not in schema_fields]
 
 
@@ -538,10 +564,10 @@ def _keep_stored_fields(node: Node) -> Node:
     One validator saves the fields before the instance is created, and another sets them again afterwards. They share a
     thread-local, because several threads may use the compiled validator at once.
     """
-    cls, args, saved = node["cls"], node["schema"], threading.local()
+    cls, fields_node, saved = node["cls"], node["schema"], threading.local()
     added = [field for name in _ignored_fields(node) if (field := _added_field(cls, name)) is not None]
     if added:
-        args = {**args, "fields": [*args["fields"], *added]}
+        fields_node = {**fields_node, "fields": [*fields_node["fields"], *added]}
         node = {**node, "fields": [*dict.fromkeys((*node["fields"], *(field["name"] for field in added)))]}
 
     def remember(arguments: Any) -> Any:
@@ -554,7 +580,8 @@ def _keep_stored_fields(node: Node) -> Node:
             set_field(record, name, part)
         return record
 
-    inner = {**node, "schema": core_schema.no_info_after_validator_function(remember, args)}
+    # The order of calls is: validate the fields, `remember`, create the instance and run `__post_init__`, `put_back`.
+    inner = {**node, "schema": core_schema.no_info_after_validator_function(remember, fields_node)}
     return wrap_node(inner, partial(core_schema.no_info_after_validator_function, put_back))
 
 
@@ -619,6 +646,7 @@ def _to_record(cls: Any, value: Any) -> Any:
         return SimpleNamespace(**value)
     fields = _compiled_attrs(cls).usual_validator.validate_json(to_json(value, fallback=to_json_data))
     instance = object.__new__(cls)
+    # attrs is an optional library, and is certainly loaded if one of its classes exists.
     attrs = sys.modules["attr"]
     for field in cls.__attrs_attrs__:
         part = fields.get(field.name, field.default)

@@ -3,6 +3,9 @@
 A *core schema* is pydantic's internal description of a type, from which it compiles validators and serializers. It is a
 tree of dicts, called *nodes* here, such as ``{"type": "list", "items_schema": {"type": "int"}}``. A node may have a
 ``ref``, by which other nodes refer to it. A *path* says where a field is in a JSON object: ``["user", "name"]``.
+
+The functions from `serialize_json_field` on are those that `compiled_type.py` inserts. pydantic calls them while it
+validates or writes a value.
 """
 
 from __future__ import annotations
@@ -28,7 +31,10 @@ Node: TypeAlias = dict[str, Any]
 """One dict in a core schema."""
 
 current_allowance: ContextVar[IteratorBudget] = ContextVar("osprotocol_allowance")
-"""The budget for the iterators in the value that `CompiledType.lazy_validator` is validating."""
+"""The budget for the iterators in the value that `CompiledType.lazy_validator` is validating.
+
+`Codec._validate_lazy` sets it. The compiled validator is shared by all values, so it cannot hold the budget itself.
+"""
 
 INNER_SCHEMA_KEYS: Final = (
     *("schema", "items_schema", "keys_schema", "values_schema", "extras_schema", "arguments_schema", "return_schema"),
@@ -57,6 +63,7 @@ def schema_of(annotation: Any) -> tuple[Node, TypeAdapter[Any] | None]:
             adapter = (
                 annotation if isinstance(annotation, TypeAdapter) else TypeAdapter(with_binary_support(annotation))
             )
+            # An annotation names something undefined. Supply the names that are imported under ``if TYPE_CHECKING``.
             if not adapter.pydantic_complete:
                 adapter.rebuild(raise_errors=True, _types_namespace=type_checking_names_in(annotation))
             return cast(Node, adapter.core_schema), adapter
@@ -98,6 +105,8 @@ def _allow_typing_typed_dict() -> Iterator[None]:
 
 def is_node(part: Any) -> bool:
     """Return whether part of a core schema is a single schema, field or parameter, and not a collection of them."""
+    # A parameter's node has a "name" but no "type". In a dict of fields by name, either key would hold a dict, not a
+    # string.
     return isinstance(part, dict) and isinstance(part.get("type", part.get("name")), str)
 
 
@@ -128,7 +137,11 @@ def nodes_in(part: Any) -> Iterator[Node]:
 
 
 def alias_paths(alias: Any) -> list[list[Any]]:
-    """Return a validation alias as a list of paths. pydantic spells it as a key, a path, or a list of paths."""
+    """Return a validation alias as a list of paths.
+
+    pydantic spells an alias as a key, a path, or a list of paths: ``"a"``, ``["a"]`` and ``[["a"]]`` all become
+    ``[["a"]]``.
+    """
     if isinstance(alias, str):
         return [[alias]]
     return alias if isinstance(alias[0], list) else [alias]
@@ -189,16 +202,20 @@ def drain_if_lazy(value: Any) -> Any:
 
 
 def validate_iterable(value: Any, validate: Callable[[Any], list[Any]]) -> list[Any]:
-    """Validate the value of an `Iterable` as a list. An iterator's items become `Drained`, to come back as one."""
+    """Validate the value of an `Iterable` as a list, by calling pydantic's `validate` for that list.
+
+    The items of an iterator are returned as a `Drained`, a list that is loaded as an iterator again.
+    """
     # Strings, bytes and dicts are iterable, but pydantic does not accept them as lists.
     items = validate(list(value) if isinstance(value, str | bytes | dict) else drain_if_lazy(value))
     return Drained(items) if kind_of(value) == "iterator" else items
 
 
 def run_custom_init(model: Any) -> Any:
-    """Return a copy of a validated model on which its custom `__init__` has run, as the rows of an ORM require.
+    """Return a new instance of a validated model on which its custom `__init__` has run, as an ORM's rows require.
 
-    The validated fields are set again afterwards, so that the constructor cannot change them.
+    The validated fields are set again afterwards, so that the constructor cannot change them. If the constructor
+    rejects the fields as arguments, the model itself is returned.
     """
     fields, cls = fields_of(model), type(model)
     aliases = {name: field.alias for name, field in cls.model_fields.items() if field.alias}

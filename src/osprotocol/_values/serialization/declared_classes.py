@@ -1,16 +1,19 @@
 """Indexes the classes that a type declares, and makes its unions read each record as the class that was written.
 
 JSON does not name classes. If ``Cat`` and ``Dog`` have the same fields, pydantic reads ``Cat | Dog`` as a ``Cat`` even
-if a ``Dog`` was stored. To prevent that, a stored value has a `Provenance`, whose *layout* says which class was where
-(`provenance.py` describes the format). `DeclaredClasses.tag` uses it to put the name of the class into each parsed JSON
-object, and a schema from `with_tags` accepts a tagged object only as that class.
+if a ``Dog`` was stored. To prevent that, a stored value has a `Provenance`, whose *layout* says which class was where.
+`CompiledType.read_with_provenance` uses it in two stages:
 
-A *record* is a model or a dataclass. A *node* is a dict in pydantic's core schema. The *choices* for a part of a value
-are all the nodes that could read it.
+1. `DeclaredClasses.tag` puts a *tag*, the name of the class, into each parsed JSON object.
+2. A validator compiled from `with_tags` accepts a tagged object only as that class.
 
-A layout describes several parts at once, such as all items of a list. Each of its keys, called a *label*, stands for
-some of those parts: a class name for the records of that class, `KEYS_LABEL` for a small outermost dict, and
-`ITEMS_LABEL` for other containers. If the parts differ, the entry `ORDER_LABEL` has the index of each part's label.
+A *record* is a model or a dataclass. A *node* is a dict in pydantic's core schema, its internal description of a type.
+The *choices* for a part of a value are all the nodes that could read it.
+
+A layout (see `provenance.py`) describes several parts at once, such as all items of a list. Each of its keys, called a
+*label*, stands for some of those parts: a class name for the records of that class, `KEYS_LABEL` (".") for a small
+outermost dict, and `ITEMS_LABEL` ("*") for other containers. If the parts differ, `ORDER_LABEL` ("?") has the index of
+each part's label. So ``[Cat(), Dog(), Cat()]`` has the layout ``{"*": {"Cat": {}, "Dog": {}, "?": [0, 1, 0]}}``.
 """
 
 from __future__ import annotations
@@ -85,6 +88,7 @@ class DeclaredClasses:
 
     def __init__(self, schema: Node) -> None:
         nodes = list(_all_nodes(schema))
+        # Throughout this file, `_tag_of` also serves as the test of whether a node is a record.
         records = list(filter(_tag_of, nodes))
         self._schema = schema
         self._by_ref = {node["ref"]: node for node in nodes if "ref" in node}
@@ -106,12 +110,14 @@ class DeclaredClasses:
     def _choices(self, nodes: Iterable[Node], with_roots: bool = False) -> Iterator[Node]:
         """Yield the nodes that actually read a value, looking through unions, references, defaults and validators.
 
-        A root model is looked through too. `with_roots` also yields its own node.
+        For ``Cat | list[Dog] | None``, these are the nodes of ``Cat`` and of the list. A pydantic `RootModel` is looked
+        through too; `with_roots` also yields its own node.
         """
         for node in nodes:
             inner = [node.get(key) for key in ("schema", "choices", "lax_schema", "json_schema")]
             if "schema_ref" in node:
                 inner = [self._by_ref[node["schema_ref"]]]
+            # A record has an inner schema too, that of its fields, but is a choice itself.
             if any(inner) and not _tag_of(node):
                 yield from self._choices(nodes_in(inner), with_roots)
             else:
@@ -150,13 +156,13 @@ class DeclaredClasses:
         change_by_class = count_classes(value)
         change_by_class.subtract(count_by_class)
         for old_class, new_class in self.ambiguous_pairs:
-            old, new = short_class_name(old_class), short_class_name(new_class)
+            old_name, new_name = short_class_name(old_class), short_class_name(new_class)
             # The module is compared only if both classes have the same name.
-            if old == new:
-                old, new = f"{old_class.__module__}:{old}", f"{new_class.__module__}:{new}"
-            if _total_for(old, change_by_class) < 0 < _total_for(new, change_by_class):
+            if old_name == new_name:
+                old_name, new_name = f"{old_class.__module__}:{old_name}", f"{new_class.__module__}:{new_name}"
+            if _total_for(old_name, change_by_class) < 0 < _total_for(new_name, change_by_class):
                 advice = "use models or dataclasses with different names in the union"
-                raise InvalidValueError(what, (("$", f"{old} would come back as {new}; {advice}"),))
+                raise InvalidValueError(what, (("$", f"{old_name} would come back as {new_name}; {advice}"),))
 
     def tag(self, data: Any, provenance: Provenance) -> list[str]:
         """Add a `CLASS_TAG` to each object in parsed JSON, in place, naming the class that the provenance has for it.
@@ -183,6 +189,7 @@ class DeclaredClasses:
         # The parts on the next level, grouped as the layout groups them: by label and field. Items have no field.
         inner_parts_by_key = defaultdict[tuple[str, str], list[_JsonPart]](list)
         for (data, nodes), label_index in zip(parts, order, strict=True):
+            # This part holds no records.
             if label_index == NO_LABEL:
                 continue
             label = labels[label_index]
@@ -190,10 +197,12 @@ class DeclaredClasses:
             if label == ITEMS_LABEL and isinstance(data, dict | list):
                 inner_parts_by_key[label, ""] += self._items(choices, data)
             elif label not in (ITEMS_LABEL, ORDER_LABEL) and isinstance(data, dict):
+                # `KEYS_LABEL` names no class, so such a dict gets no tag, and only its values are visited.
                 if readers := _readers_of(label, choices, provenance):
                     data[CLASS_TAG] = _tag_of(readers[0])
                 else:
                     undeclared.update(self._undeclared_classes(label, choices, data, provenance))
+                # The layout lists only the fields that hold further records.
                 for key in layout[label]:
                     inner_parts_by_key[label, key].append(self._part(readers or choices, data, key))
         for (label, key), inner_parts in inner_parts_by_key.items():
@@ -208,12 +217,15 @@ class DeclaredClasses:
         These are the class and its bases if a union would have to guess, or if the class was one of several when it was
         written. Otherwise the list is empty, as for a class that was merely renamed.
         """
-        declared = list(filter(None, map(_tag_of, choices)))
-        if label == KEYS_LABEL or not declared:
+        declared_names = list(filter(None, map(_tag_of, choices)))
+        if label == KEYS_LABEL or not declared_names:
             return []  # No class wrote the object, or no class reads it.
+        # A field such as ``kind: Literal["cat"]`` decides the class, so the union does not guess.
         if self._has_literal_tag(choices, data):
             return []
-        has_competing_choices = len(declared) > 1 and any(name in self.competing_classes for name in declared)
+        has_competing_choices = len(declared_names) > 1 and any(
+            name in self.competing_classes for name in declared_names
+        )
         return [
             name
             for name in provenance.lineage_of(label)
@@ -223,6 +235,7 @@ class DeclaredClasses:
     def _items(self, choices: list[Node], data: dict[str, Any] | list[Any]) -> list[_JsonPart]:
         """Return each item of a JSON list or object, with the nodes that may read it."""
         parts = data.items() if isinstance(data, dict) else enumerate(data)
+        # Only the nodes are needed from `_part`, so it gets an empty object.
         return [_JsonPart(part, self._part(choices, {}, key).nodes) for key, part in parts]
 
     def _part(self, choices: list[Node], data: dict[str, Any], key: Any) -> _JsonPart:
@@ -253,13 +266,13 @@ class DeclaredClasses:
         matches = 0
         for fields in (self.fields_by_class[choice["cls"]] for choice in choices if _tag_of(choice)):
             # For each field that is a `Literal` with a single value, whether the data has that value.
-            constants = [
+            literal_matches = [
                 any(data.get(key) == node["expected"][0] for key in field.keys)
                 for field in fields.values()
                 for node in self._choices([field.schema])
                 if len(node.get("expected", ())) == 1
             ]
-            if constants and all(constants):
+            if literal_matches and all(literal_matches):
                 matches += 1
         return matches == 1
 
@@ -280,6 +293,8 @@ def with_tags(part: Any) -> Any:
     def untagged(data: Any) -> bytes:
         if isinstance(data, dict):
             data = dict(data)  # The union's next choice must still see the tag.
+            # An object without a tag is accepted by any node. A node that is not a record has an empty name, and
+            # rejects every tag.
             tag = data.pop(CLASS_TAG, name)
             if tag != name:
                 raise ValueError(f"was written as a {tag}")
@@ -305,6 +320,7 @@ def _readers_of(label: str, choices: list[Node], provenance: Provenance) -> list
 
 
 def _keys_by_class(fields_by_class: Mapping[type, dict[str, RecordField]]) -> dict[str, list[str]]:
+    """Return all JSON keys that each class reads, by stored name. Classes that share a name share an entry."""
     keys_by_name: dict[str, list[str]] = {}
     for cls, fields in fields_by_class.items():
         keys_by_name.setdefault(short_class_name(cls), []).extend(
@@ -324,6 +340,7 @@ def _ambiguous_pairs(unions: list[list[Node]]) -> Iterator[tuple[Any, Any]]:
     for members in unions:
         for first, second in permutations(filter(_class_of, members), 2):
             tags = {_tag_of(first), _tag_of(second)} - {""}
+            # The classes have the same name, or at least one of them is not a record and so has no tag.
             if len(tags) < 2:
                 yield _class_of(first), _class_of(second)
 
@@ -335,6 +352,7 @@ def _is_object(node: Node) -> bool:
 
 def _class_of(node: Node) -> Any:
     """Return the class that a node builds, such as a record, an enum or a named tuple; None if it has none."""
+    # A named tuple may be described as a call of its class.
     return node.get("function" if node["type"] == "call" else "cls")
 
 

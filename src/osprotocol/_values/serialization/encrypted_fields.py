@@ -1,13 +1,17 @@
 """Keeps fields encrypted when a record is written without its class's serializers.
 
-Users encrypt a field by giving it a pydantic serializer. But a record (a model or a dataclass) in a message is written
-from the values of its fields, and so is a dataclass wherever no type is declared. The receiver may declare another
-type, so a serializer that only changes the notation, or that loses something, must not be applied.
+Users encrypt a field by giving it a pydantic serializer. But `untyped.py` writes a record (a model or a dataclass) in a
+message from the values of its fields, and also a dataclass wherever no type is declared. The receiver may declare
+another type, so a serializer that only changes the notation, or that loses something, must not be applied. `untyped.py`
+passes these *unserialized* fields to `with_encrypted_fields`, which puts the ciphertext in.
 
-Nothing identifies a serializer as encrypting, so two heuristics decide. A serializer is applied if its output differs
-between two calls, as ciphertext with a random nonce does. It is also applied if it changes a string or bytes, and the
-record's class reads the original back from the result. So a reversible change of notation in a string is applied
-although it encrypts nothing, and a deterministic encryption of a number is missed, which stores the number in clear.
+Nothing identifies a serializer as encrypting, so the record is serialized twice, and two heuristics decide:
+
+- *Certain*: the two outputs differ, as ciphertext with a random nonce does.
+- *Likely*: the serializer changes a string or bytes, and the record's class reads the original back from the result.
+
+So a reversible change of notation in a string is applied although it encrypts nothing. A deterministic encryption of a
+number is missed, which stores the number in clear.
 """
 
 from __future__ import annotations
@@ -43,18 +47,20 @@ def with_encrypted_fields(record: Any, data: Any) -> Any:
     # `certain` takes only the parts that differ between the two serializations; `likely` also takes changed strings.
     certain = _overlay(data, first, second, with_text=False)
     likely = _overlay(data, first, second, with_text=True)
+    # The data of a root model is its one value, and not a dict of fields.
     if isinstance(record, RootModel):
         return certain if _unreadable_fields(compiled, record, likely) else likely
     if not isinstance(certain, dict) or certain.keys() != data.keys():
         return certain  # The record is encrypted as a whole.
-    text_by_name = {name: likely[name] for name in data if likely[name] is not data[name]}
+    # `_overlay` returns the same object for a part that it leaves alone, so these are the fields with any replacement.
+    candidate_by_name = {name: likely[name] for name in data if likely[name] is not data[name]}
     # Drop the candidates that the class does not read back. Repeat, because one rejected field hides the others.
-    while text_by_name:
-        unreadable = _unreadable_fields(compiled, record, certain | text_by_name) & text_by_name.keys()
+    while candidate_by_name:
+        unreadable = _unreadable_fields(compiled, record, certain | candidate_by_name) & candidate_by_name.keys()
         if not unreadable:
             break
-        text_by_name = {name: text for name, text in text_by_name.items() if name not in unreadable}
-    return certain | text_by_name
+        candidate_by_name = {name: candidate for name, candidate in candidate_by_name.items() if name not in unreadable}
+    return certain | candidate_by_name
 
 
 def with_random_parts(data: Any, first: Any, second: Any) -> Any:
@@ -75,6 +81,7 @@ def _overlay(data: Any, first: Any, second: Any, *, with_text: bool) -> Any:
         with_text: also take each string or bytes value that serializing has changed.
     """
     serialized_key_by_key = _common_keys(data, first, second)
+    # The parts cannot be paired, so this value is taken or left as a whole.
     if not serialized_key_by_key:
         is_changed_text = with_text and isinstance(data, str | bytes) and data != first
         return first if is_changed_text or to_json(first) != to_json(second) else data
@@ -98,6 +105,7 @@ def _common_keys(data: Any, first: Any, second: Any) -> dict[Any, Any]:
     if isinstance(data, list) and len(data) == len(first) == len(second):
         return {index: index for index in range(len(data))}
     if isinstance(data, dict) and first.keys() == second.keys():
+        # Convert only the keys, in their order, to learn how JSON spells each.
         as_text = to_jsonable_python(dict.fromkeys(data), fallback=to_json_data)
         return {key: text for key, text in zip(data, as_text, strict=False) if text in first}
     return {}

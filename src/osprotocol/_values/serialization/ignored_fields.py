@@ -1,11 +1,16 @@
 """Finds the fields of a stored value that the current version of its type no longer reads.
 
 pydantic silently drops unknown keys. If a field is removed or renamed while a run is in progress, the stored value
-would vanish unnoticed, and a renamed field would take its default instead. The runtime uses this module to detect that
-when it loads stored values.
+would vanish unnoticed, and a renamed field would take its default instead. Three functions detect that after a value
+has been loaded:
 
-`ignored_fields` lists the keys that have no effect. `renamed_fields` and `renamed_keys` look for the signs of a rename.
-A *record* is a model or a dataclass, and the *provenance* is the stored note on the classes that wrote a value.
+- `ignored_fields` lists the stored keys that have no effect. `_definition/parameters.py` calls it for a run's input.
+- `renamed_fields` looks for the signs of a rename in models and dataclasses, and `renamed_keys` in TypedDicts.
+  `_runtime/operations/matching/changed_types.py` calls both, and stops the run or warns.
+
+A *field* belongs to a class, and a *key* to a stored JSON object; with aliases, a field reads several keys. To *probe*
+a key is to put a strange value there, and see whether the loaded value changes. A *record* is a model or a dataclass.
+The *provenance* is the part of a value's type metadata that describes the classes which wrote it (`provenance.py`).
 """
 
 from __future__ import annotations
@@ -101,18 +106,23 @@ def renamed_fields(
     tree = from_json(data)
     metadata = metadata_for(provenance.as_notes())
     with suppress(OSProtocolError):
+        # If the value writes the stored JSON again, no key was dropped. Writing would consume an iterator, so that case
+        # goes on.
         if not compiled.has_iterables and from_json(codec.write(value)) == tree:
             return
     declared = compiled.declared_classes
-    for path, record, stored in _distinct_records(declared, value, tree):
-        old_class = _old_class(declared, short_class_name(type(record)), stored, provenance, is_received=is_received)
-        rename = _possible_rename(path, record, declared.fields_by_class[type(record)], stored, old_class)
+    for path, record, stored_object in _distinct_records(declared, value, tree):
+        old_class = _old_class(
+            declared, short_class_name(type(record)), stored_object, provenance, is_received=is_received
+        )
+        rename = _possible_rename(path, record, declared.fields_by_class[type(record)], stored_object, old_class)
+        # Without a new field that took its default, an unread key was removed and not renamed.
         if not rename.keys_by_defaulted_field:
             continue
         extras = getattr(record, "__pydantic_extra__", None) or ()
-        with_values = (key for key in rename.unread_keys if stored[key] is not None)
+        non_null_keys = (key for key in rename.unread_keys if stored_object[key] is not None)
         # Report only if a non-null value is really dropped, or ends up as an extra field.
-        if any(key in extras or not _is_read(codec, tree, stored, key, metadata) for key in with_values):
+        if any(key in extras or not _is_read(codec, tree, stored_object, key, metadata) for key in non_null_keys):
             yield rename
 
 
@@ -126,7 +136,15 @@ class _OldClass(NamedTuple):
 def _old_class(
     declared: DeclaredClasses, name: str, stored: dict[str, Any], provenance: Provenance, *, is_received: bool
 ) -> _OldClass:
-    """Return the keys that the class called `name` had when the JSON object `stored` was written."""
+    """Return the keys that the class called `name` had when the JSON object `stored` was written.
+
+    The keys come from the first of these sources that applies:
+
+    1. The provenance's entry for the class.
+    2. The stored object, if our own codec wrote it.
+    3. For a message or an answer, the provenance's entries for the classes that the type no longer declares.
+    4. The stored object, as a guess, since a sender may have added keys.
+    """
     # The checksum is empty if no declared type wrote or received the value.
     has_type = bool(provenance.checksum)
     if name in provenance.keys_by_class:
@@ -179,8 +197,11 @@ def renamed_keys(codec: Codec[Any], data: str | bytes, value: Any) -> Iterator[S
     """
     declared = codec.prepare().declared_classes
     for path, record, stored in _records(declared, value, from_json(data), "$"):
+        # A loaded dict that is shorter than its JSON object has dropped keys.
         if isinstance(record, dict) and len(record) < len(stored):
             lost = [key for key, stored_value in stored.items() if key not in record and stored_value is not None]
+            # For each TypedDict that has all keys of this dict, the keys that the dict lacks. The fewest make the
+            # closest fit.
             absent_key_sets = (keys - record.keys() for keys in declared.typed_dicts if keys >= record.keys())
             if lost and (absent := min(absent_key_sets, key=len, default=None)):
                 yield SuspectedRename(
@@ -202,8 +223,8 @@ def _records(declared: DeclaredClasses, value: Any, data: Any, path: str) -> Ite
         if isinstance(value, dict) and isinstance(data, dict):
             yield path, value, data
         # Match parts by position where the key does not match, since JSON turns keys into strings.
-        in_order = chain(data.values() if isinstance(data, dict) else data, repeat(None))
-        for (key, part), by_position in zip(parts_of(value), in_order, strict=False):
+        data_by_position = chain(data.values() if isinstance(data, dict) else data, repeat(None))
+        for (key, part), by_position in zip(parts_of(value), data_by_position, strict=False):
             if isinstance(data, dict):
                 yield from _records(declared, part, data.get(key, by_position), f"{path}.{key}")
             else:
@@ -227,7 +248,8 @@ def _is_read(codec: Codec[Any], tree: Any, parent: dict[str, Any], key: str, met
     """Return whether anything reads a stored key, for example an alias or a validator.
 
     The value is loaded once as it is, and once with `_PROBE` at that key. The key is read if the results differ, or if
-    loading fails.
+    loading fails. If even the unchanged JSON loads differently each time, as with a random default, a difference proves
+    nothing, and the key counts as unread.
 
     Args:
         codec: the codec of the current type.

@@ -1,5 +1,7 @@
 """Generates the JSON Schema of a storable type from its pydantic core schema.
 
+A *core schema* is pydantic's internal description of a type, a tree of dicts that are called *nodes* here.
+
 Answers and inputs are checked against these schemas, and forms are built from them, in processes that may not have the
 user's classes. pydantic's generator is extended to cover the classes that only this library can store, such as arrays.
 On request, it also adds *extensions*: the ``x-`` keywords of `_values/schemas/reader.py`, which describe input that the
@@ -59,8 +61,10 @@ class _SchemaGenerator(GenerateJsonSchema):
         cls = schema["cls"] if isinstance(schema["cls"], type) else object
         if (name := arrays.name_of(cls)) is not None:
             return {"type": "string", "format": "data-url", "description": f"A {name}, as a data URL."}
+        # The name is "numpy" for any numpy scalar. The scalars of pandas are stored as strings.
         if (name := scalars.name_of(cls)) is not None:
             json_type = _NUMPY_TYPES.get(cls.__name__.rstrip("_0123456789")) if name == "numpy" else "string"
+            # The empty schema allows any value.
             return {} if json_type is None else {"type": json_type}
         if cls is SimpleNamespace or hasattr(cls, "__attrs_attrs__"):
             return {"type": "object", "additionalProperties": True}
@@ -101,10 +105,13 @@ class _SchemaGenerator(GenerateJsonSchema):
             # An AliasPath reads a field from a nested object, which the schema does not show.
             return any(len(path) > 1 for field in fields for path in alias_paths(field.get("validation_alias", "")))
         # This is how `SkipValidation` looks: it accepts anything, but has the JSON Schema of the declared type.
+        # x
         is_unvalidated = node_type == "any" and "pydantic_js_annotation_functions" in node.get("metadata", {})
         return (
             is_unvalidated
+            # A named tuple, in either of pydantic's forms, is described as a list but also accepts an object.
             or node_type in ("call", "named-tuple")
+            # A model's own `__init__` may convert its input, and ``on_error`` replaces or omits an invalid value.
             or bool(node.get("custom_init") or node.get("on_error"))
         )
 
@@ -158,7 +165,10 @@ class _SchemaGenerator(GenerateJsonSchema):
         return {COMPUTED: sorted(names)} if names else {}
 
     def _with_other_names(self, generated: JsonSchemaValue, fields: dict[str, Node]) -> JsonSchemaValue:
-        """Add the extension `OTHER_NAMES`, which maps each other accepted key of a field to its key in the schema."""
+        """Add the extension `OTHER_NAMES`, which maps each other accepted key of a field to its key in the schema.
+
+        A field ``user_id`` with the alias ``userId`` is the property ``userId``, and gets ``{"user_id": "userId"}``.
+        """
         if not self._with_extensions:
             return generated
         properties = generated.get("properties", {})

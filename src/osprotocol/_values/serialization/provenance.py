@@ -3,6 +3,9 @@
 JSON alone cannot distinguish two members of a union that have the same fields, or show that a field was renamed since
 the value was stored. The provenance provides what is missing; `DeclaredClasses` uses it when the value is read.
 
+It has two writers. `Codec` writes it for a declared type. `untyped.py` writes it for a *sender*, such as that of a
+message, who does not know which type the *receiver* will declare.
+
 Its main part is the *layout*, which locates the *records* (models and dataclasses). A layout describes a *column*: all
 values with the same role, such as the items of a list. A long list therefore needs no more space than one item, unless
 it mixes classes. The keys of a layout, called *labels*, are:
@@ -79,6 +82,7 @@ class Provenance(NamedTuple):
         """Return the provenance as an entry of the type metadata; an empty dict if it describes no classes."""
         if not (self.layout or self.count_by_class):
             return {}
+        # `compress` keeps the indexes of this tuple's non-empty fields.
         last_non_empty = max(compress(range(len(self)), self))
         return {PROVENANCE: self[: last_non_empty + 1]}
 
@@ -106,6 +110,7 @@ def digest_form(data: bytes) -> bytes:
     provenance = Provenance(*notes.pop(PROVENANCE, ()))
     if provenance.is_needed:
         notes |= Provenance(provenance.layout, is_needed=True).as_notes()
+    # Type metadata is trailing whitespace, so `rstrip` removes the old metadata.
     return data.rstrip() + metadata_for(notes).encode()
 
 
@@ -136,6 +141,7 @@ def count_classes(value: Any) -> Counter[str]:
 def layout_of(value: Any) -> Layout:
     """Return the layout of a value; an empty dict if the value has no records."""
     if type(value) is dict and len(value) <= _MAX_KEYS and {str}.issuperset(map(type, value)):
+        # Each value of a small dict is a column of its own, without ancestors.
         layout_by_key = {key: inner for key, part in value.items() if (inner := _layout([part], frozenset()))}
         return {KEYS_LABEL: layout_by_key} if layout_by_key else {}
     return _layout([value], frozenset())
@@ -151,6 +157,7 @@ def _label(cls: type) -> str:
 
 
 def _contains_itself(value: Any) -> bool:
+    """Return whether an object occurs again among its own parts, at any depth."""
     return any(object_id(value) in map(object_id, level) for level, _ in islice(levels_of(value), 1, None))
 
 
@@ -164,12 +171,14 @@ def _layout(values: list[Any], ancestors: frozenset[int]) -> Layout:
     distinct_labels = set(label_by_class.values())
     if not any(distinct_labels):
         return {}
+    # The label of each value, in order; empty for a value that cannot hold records.
     labels = list(map(label_by_class.get, map(type, values), repeat("")))
     layout: Layout = {}
     for label in sorted(distinct_labels - {""}):
         group = list(compress(values, map(label.__eq__, labels)))
         if label != ITEMS_LABEL:
             layout[label] = _layout_of_fields(group, ancestors)
+        # Containers without any record get no entry.
         elif inner := _layout_of_items(group, ancestors):
             layout[ITEMS_LABEL] = inner
     if layout and len(distinct_labels) > 1:
@@ -185,7 +194,9 @@ def _layout_of_fields(records: list[Any], ancestors: frozenset[int]) -> Layout:
         return {}
     classes = set(map(type, records))
     layout: Layout = {}
+    # Records with one label may have different classes of the same name, so take the fields of all these classes.
     for name in sorted(set(flatten(filter(None, map(declared_fields, classes))))):
+        # For each record: ``getattr(record, name, None)``.
         column = list(map(getattr, records, repeat(name), repeat(None)))
         if SCALARS.issuperset(map(type, column)):
             continue
@@ -196,6 +207,7 @@ def _layout_of_fields(records: list[Any], ancestors: frozenset[int]) -> Layout:
 
 def _layout_of_items(containers: list[Any], ancestors: frozenset[int]) -> Layout:
     """Return the layout of the items of some containers, taken together as one column."""
+    # An empty container cannot be part of a cycle.
     addresses = frozenset(map(object_id, filter(None, containers)))
     if _has_cycle(containers, ancestors & addresses):
         return {}

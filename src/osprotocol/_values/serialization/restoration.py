@@ -2,8 +2,8 @@
 
 JSON cannot say that a list was a tuple, or that an offset belongs to ``Europe/Paris``. Such facts are stored as the
 value's type metadata. The notes form a tree with the shape of the value, such as ``{"fields": {"due": {"zone":
-"Europe/Paris"}}}``. `roundtrip.py` and `untyped.py` write them. Their keys are stored, so their meaning must never
-change:
+"Europe/Paris"}}}``. `roundtrip.py` and `untyped.py` write them, and `Codec.load` applies them with `restore`, after
+pydantic has read the JSON. Their keys are stored, so their meaning must never change:
 
     fields   notes on the fields of a record, or on the values of a mapping with string keys, by name
     items    notes on the items of a sequence, or on the values of any other mapping, by position; 0 for none
@@ -34,7 +34,8 @@ A note can only select from the tables in this module, so loading never imports 
 does not fit the loaded value is ignored, because the type may have changed since, or a receiver may declare another
 type than the sender had.
 
-A *record* is an object with named fields, such as a model; `inspection/kinds.py` defines it and the other kinds.
+Older workers ignore or reject a new note, so `_lifecycle/value_formats.py` keeps them away from a run that has one; see
+`is_too_new_for_0_3`. A *record* is an object with named fields, such as a model.
 """
 
 from __future__ import annotations
@@ -80,6 +81,7 @@ class _Conversion(NamedTuple):
 _CONVERSION_BY_NAME: Final[dict[str, _Conversion]] = {
     "tuple": _Conversion(original=tuple, loaded=list, convert=tuple),
     "deque": _Conversion(original=deque, loaded=list, convert=deque),
+    # `Drained` is the list into which an iterator was read, and `Restored` is an iterator over the loaded list.
     "iterator": _Conversion(original=Drained, loaded=list, convert=Restored),
     "OrderedDict": _Conversion(original=OrderedDict, loaded=dict, convert=OrderedDict),
     "Counter": _Conversion(original=Counter, loaded=dict, convert=Counter),
@@ -87,6 +89,7 @@ _CONVERSION_BY_NAME: Final[dict[str, _Conversion]] = {
     "namespace": _Conversion(original=SimpleNamespace, loaded=dict, convert=lambda fields: SimpleNamespace(**fields)),
     "set": _Conversion(original=set, loaded=frozenset, convert=set),
     "frozenset": _Conversion(original=frozenset, loaded=set, convert=frozenset),
+    # JSON turns the integer keys of a dict into strings.
     "int": _Conversion(original=int, loaded=str, convert=int),
     "bytes": _Conversion(original=bytes, loaded=str, convert=str.encode),
     **{cls.__name__: _Conversion(original=cls, loaded=str, convert=parse) for cls, parse in PARSER_BY_CLASS.items()},
@@ -129,6 +132,7 @@ def detail_notes(value: Any) -> Notes:
         elif isinstance(zone, timezone) and zone.tzname(None) != timezone(zone.utcoffset(None)).tzname(None):
             notes["tzname"] = zone.tzname(None)
         return notes
+    # Every pattern of text has the flag UNICODE by default, so that flag alone needs no note.
     if isinstance(value, re.Pattern) and value.flags & ~re.UNICODE:
         return {"flags": value.flags}
     if isinstance(value, deque) and value.maxlen is not None:
@@ -146,8 +150,8 @@ def set_member_key(member: Any) -> str:
     """
     kind = kind_of(member)
     if kind in ("sequence", "set", "record"):
-        labels = [set_member_key(part) for _, part in parts_of(member)]
-        data = "".join(sorted(labels) if kind == "set" else labels).encode()
+        part_keys = [set_member_key(part) for _, part in parts_of(member)]
+        data = "".join(sorted(part_keys) if kind == "set" else part_keys).encode()
     else:
         data = to_json(member, fallback=str, bytes_mode="hex")
     return hashlib.sha256(data).hexdigest()[:12]
@@ -158,6 +162,7 @@ def restore(value: Any, notes: Notes) -> Any:
 
     Mutable containers and records are changed in place. Other values are replaced, so always use the result.
     """
+    # The parts come first, because the notes on the value itself may convert it to a class that cannot be changed.
     if "fields" in notes:
         _restore_fields(value, notes["fields"])
     if "items" in notes or "keys" in notes:
@@ -167,6 +172,7 @@ def restore(value: Any, notes: Notes) -> Any:
     if "own" in notes:
         value = restore(value, notes["own"].get(type(value).__name__, {}))
     if "set" in notes and isinstance(value, BaseModel):
+        # Keep only the names that the class still has. No note of `restore_shallow` applies to a model.
         field_names = value.__dict__.keys() | (value.__pydantic_extra__ or ())
         object.__setattr__(value, "__pydantic_fields_set__", field_names.intersection(notes["set"]))
         return value
@@ -184,6 +190,7 @@ def restore_shallow(value: Any, notes: Notes) -> Any:
     if "maxlen" in notes and type(value) is deque and len(value) <= notes["maxlen"]:
         value = deque(value, notes["maxlen"])
     if "flags" in notes and isinstance(value, re.Pattern):
+        # Stored flags must not turn on DEBUG, which prints while compiling.
         value = re.compile(value.pattern, notes["flags"] & ~re.DEBUG)
     if "array" in notes and isinstance(value, str):
         value = arrays.from_data_url(value)
@@ -253,11 +260,14 @@ def _restore_each(parts: Any, notes_by_position: list[Any]) -> list[Any]:
 
 
 def is_too_new_for_0_3(notes: Notes) -> bool:
-    """Return whether the notes convert a string to `bytes`, which workers of release 0.3.0 cannot do."""
+    """Old releases only: return whether the notes convert a string to `bytes`, which release 0.3.0 cannot do."""
     return b'"as":"bytes"' in to_json(notes)
 
 
 def is_too_new_for_0_2(notes: Notes) -> bool:
-    """Return whether the notes use what release 0.2.0 does not know: ``binary``, ``own`` or `PARSER_BY_CLASS`."""
+    """Old releases only: return whether the notes use what release 0.2.0 does not know.
+
+    That is ``binary``, ``own``, or an ``as`` that names a class in `PARSER_BY_CLASS`.
+    """
     fragments = '"binary":true', '"own":{', *(f'"as":"{cls.__name__}"' for cls in PARSER_BY_CLASS)
     return any(map(to_json(notes).decode().__contains__, fragments))

@@ -8,6 +8,9 @@ not say where two values differ. `RoundTrip` walks both values and sorts each di
 - A *change* is a part that comes back with the same class but unequal.
 - A *problem* means that the value cannot be stored, such as an object that comes back as a string.
 
+Losses, changes and problems together are the *findings*. `Codec._compare` makes a `RoundTrip`, calls `compare` once,
+stores the returned notes, and then reads the findings from the attributes. `untyped.py` uses it to warn a sender.
+
 The walk dispatches on the *kinds* of `inspection/kinds.py`. Sequences, sets, mappings and *records* (objects with named
 fields, such as models) are compared part by part. All others are *leaves*: immutable atoms, buffers, arrays, and *live*
 objects, which are not data, such as clients. `bulk_roundtrip.py` is a fast path that must find the same notes.
@@ -108,7 +111,7 @@ class RoundTrip:
         self._path: list[Any] = []
         """The keys, indexes and field names that lead from the root to the part being compared."""
         self._owners: list[type | None] = []
-        """For each step in `_path`: the record's class, `dict` for a mapping with string keys, or otherwise None."""
+        """For each entry of `_path`: the record's class, `dict` for a mapping with string keys, or otherwise None."""
         self._compared: dict[tuple[int, int], Any] = {}
         """The pairs that `is_same` is comparing or has found equal, by their ids. Holding them prevents id reuse."""
         self._is_restored = is_restored
@@ -118,11 +121,13 @@ class RoundTrip:
         self._may_use_columns = not is_restored
 
     def compare(self, value: Any, loaded: Any) -> Notes:
-        """Return the notes that make `loaded` the same as `value`, as far as notes can. Neither argument is changed.
+        """Return the notes that make `loaded` the same as `value`, and add all other differences to the findings.
 
-        All other differences are added to `losses`, `changes` and `problems`.
+        Neither argument is changed. There are three stages: find the notes on the value itself, report a class that
+        differs in spite of them, and compare the parts, for each of which this method is called again.
         """
         cls: Any = type(value)
+        # The bound on the depth ends the walk of a value that contains itself.
         if value is loaded or len(self._path) > 2 * limits.JSON_DEPTH:
             return {}
         if cls is type(loaded) and isinstance(value, BaseModel):
@@ -140,6 +145,7 @@ class RoundTrip:
         if cls is not type(loaded) and unfrozen(cls) is not type(loaded):
             has_comparable_parts = self._report_other_class(value, loaded)
             if not has_comparable_parts:
+                # Without a note ``as``, which restores the class, details such as a zone have nothing to apply to.
                 return notes if "as" in notes else {}
         if kind == "sequence":
             return notes | self._compare_sequences(value, loaded)
@@ -176,6 +182,7 @@ class RoundTrip:
         notes = detail_notes(value)
         if cls is loaded_class and notes == detail_notes(loaded):
             notes = {}
+        # A scalar of numpy or pandas.
         if scalars.name_of(cls) is not None:
             return notes | scalars.notes_on(value)
         # JSON turns an int into a string only as the key of a mapping. Anywhere else, a validator or serializer did.
@@ -183,6 +190,7 @@ class RoundTrip:
             return notes
         if loaded_class is str:
             return notes | self._notes_for_string(value, loaded)
+        # Where no type is declared, a tuple gets no note, and comes back as a list.
         if cls is tuple and self._is_in_undeclared_part():
             return notes
         return notes | class_note(cls, loaded_class)
@@ -193,6 +201,7 @@ class RoundTrip:
         if arrays.name_of(cls) is not None:
             return {"array": True}
         if cls is bytes:
+            # This is the same object if the bytes are UTF-8, and otherwise their data URL, which ``binary`` decodes.
             written = as_utf8(value)
             if written == text.encode():
                 return {"as": "bytes"} if written is value else {"as": "bytes", "binary": True}
@@ -203,12 +212,19 @@ class RoundTrip:
         return class_note(cls, str)
 
     def _is_in_undeclared_part(self) -> bool:
+        """Return whether the part being compared is at or below one of the paths without a declared type."""
         return any(tuple(self._path[: len(path)]) == path for path in self._undeclared)
 
     def _report_other_class(self, value: Any, loaded: Any) -> bool:
         """Record the finding for a value that comes back as another class. Return whether to compare its parts.
 
-        Two sequences, two dicts or two equal values are at most a loss. Anything else is a problem.
+        value and copy                                    finding                compare the parts
+        a `Drained`, the list of an iterator's items      none                   yes
+        a tuple and a list, straight from JSON            none                   yes
+        two lists or tuples, or two dicts                 a loss                 yes
+        other equal values, such as 1 and 1.0             a loss; for a JSON     no
+                                                          scalar, none
+        anything else                                     a problem              no
         """
         cls, loaded_class = type(value), type(loaded)
         if cls is Drained or (cls is tuple and loaded_class is list and not self._is_restored):
@@ -294,8 +310,10 @@ class RoundTrip:
         if classes <= SCALARS and classes == set(map(type, loaded_parts)) and list(parts) == list(loaded_parts):
             return {}
         positions = range(len(parts))
+        # None means that the columns have not answered; an empty dict means that no item needs notes.
         notes_by_position = None
         if len(parts) >= MIN_BULK_ITEMS:
+            # The owner is None, because items by position belong to neither a record nor a dict with string keys.
             notes_by_position = self._compare_by_columns(None, positions, parts, loaded_parts)
         if notes_by_position is None:
             notes_by_position = self._compare_parts(None, zip(positions, parts, loaded_parts, strict=True))
@@ -318,6 +336,7 @@ class RoundTrip:
         except NotColumnarError:
             self._may_use_columns = False
             return None
+        # Keep only the keys that have notes.
         return dict(compress(zip(keys, cast("list[Notes]", notes), strict=True), notes))
 
     def _compare_parts(self, owner: type | None, triples: Iterable[tuple[Any, Any, Any]]) -> dict[Any, Notes]:
@@ -328,6 +347,7 @@ class RoundTrip:
             triples: for each part, its key, its original value and its loaded value.
         """
         notes_by_key, path, excluded = {}, self._path, self._excluded
+        # A placeholder, which the loop replaces with the key of each part.
         path.append(None)
         self._owners.append(owner)
         for key, part, loaded in triples:
@@ -345,6 +365,7 @@ class RoundTrip:
                 advice = "remove exclude from it, or pass the value in another way"
                 self._report_loss(f"is excluded from JSON, so its value is lost; {advice}", is_excluded=True)
             elif loaded is _MISSING or part is _MISSING:
+                # Only one side has the key, so there is no value to search for a problem.
                 self._report_change(None)
             elif notes := self.compare(part, loaded):
                 notes_by_key[key] = notes
@@ -365,6 +386,7 @@ class RoundTrip:
         if isinstance(value, defaultdict) and value.default_factory is not getattr(loaded, "default_factory", None):
             self._report_loss("loses its default_factory; use a built-in class such as list or int, or a plain dict")
         if set(map(type, value)) | set(map(type, loaded)) <= {str}:
+            # Search only the keys, for one that JSON cannot hold.
             if value.keys() != loaded.keys() and (problem := self._problem_in(dict.fromkeys(value))):
                 self.problems.append(problem)
             return self._compare_by_name(dict, value, loaded)
@@ -402,11 +424,16 @@ class RoundTrip:
             if value != loaded:
                 self._report_change(value)
             return {}
-        labels = sorted(members)
+        member_keys = sorted(members)
         notes_by_index = self._compare_parts(
-            None, ((index, members[label], loaded_members[label]) for index, label in enumerate(labels))
+            None,
+            ((index, members[member_key], loaded_members[member_key]) for index, member_key in enumerate(member_keys)),
         )
-        return {"members": {labels[index]: notes for index, notes in notes_by_index.items()}} if notes_by_index else {}
+        return (
+            {"members": {member_keys[index]: notes for index, notes in notes_by_index.items()}}
+            if notes_by_index
+            else {}
+        )
 
     def _compare_models(self, value: BaseModel, loaded: BaseModel) -> Notes:
         """Compare two pydantic models: their fields, which of those were set, and their private attributes."""
@@ -427,6 +454,7 @@ class RoundTrip:
         cls, parts = type(value), fields_of(value)
         attributes = getattr(value, "__dict__", parts)
         if non_fields := attributes.keys() - parts.keys():
+            # A `cached_property` is computed again on demand, so its value is no loss.
             names = [name for name in sorted(non_fields) if not isinstance(getattr(cls, name, None), cached_property)]
             self._report_unstored(
                 cls, "attribute", {name: attributes[name] for name in names if name[:2] != "__"}, vars(loaded)
@@ -459,17 +487,17 @@ class RoundTrip:
 
         Outside of records, it is named by its outermost dict key, or as "an item" or "the value".
         """
-        steps = list(zip(self._owners, self._path, strict=False))
-        fields = [f"{owner.__name__}.{key}" for owner, key in steps if owner not in (None, dict)]
-        if not steps:
+        levels = list(zip(self._owners, self._path, strict=False))
+        fields = [f"{owner.__name__}.{key}" for owner, key in levels if owner not in (None, dict)]
+        if not levels:
             return "the value"
-        last_owner, last_key = steps[-1]
+        last_owner, last_key = levels[-1]
         # An excluded key of a dict is a field of a TypedDict.
-        if steps[-1] in self._excluded and last_owner is dict:
+        if levels[-1] in self._excluded and last_owner is dict:
             return f"the field {last_key}"
         if fields:
             return f"the field {fields[-1]}"
-        dict_keys = [key for owner, key in steps if owner is dict]
+        dict_keys = [key for owner, key in levels if owner is dict]
         return f"the field {dict_keys[0]}" if dict_keys else "an item"
 
 
@@ -481,7 +509,10 @@ def _notes_on_leaf(value: Any, loaded: Any) -> Notes | None:
 
 
 def is_same(first: Any, second: Any) -> bool:
-    """Return whether two values that were read from JSON are equal, even if they hold arrays or numpy's NaN."""
+    """Return whether two values that were read from JSON are equal, even if they hold arrays or numpy's NaN.
+
+    This tries `is_equal`, which is plain `==`, and then `RoundTrip.is_same`, which compares part by part.
+    """
     kinds = set(map(kind_of_class, classes_in(first)))
     if "array" not in kinds and is_equal(first, second):
         return True

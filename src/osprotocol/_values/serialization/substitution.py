@@ -4,8 +4,8 @@ The value belongs to the user's code, so every container or record on the way to
 `replace_parts` is the general tool. The functions after it handle Django's lazy strings, pandas' time classes, and the
 subclasses of dict that validation turns into plain dicts.
 
-`inspection/kinds.py` defines the *kinds* of values, such as "record" (a model, a dataclass or the like) and "atom"
-(immutable, without parts).
+A *record* is a model, a dataclass or the like, and the *parts* of a value are its items or fields. The argument `what`
+is how errors name the value.
 """
 
 from __future__ import annotations
@@ -58,6 +58,7 @@ def replace_parts(
             raise InvalidValueError(what, ((path, TOO_DEEP),))
         if should_replace(type(part)):
             part = replace(part, path)
+        # Do not descend into a part that has nothing to replace at any depth.
         if type(part) in SCALARS or not any(map(should_replace, classes_in(part))):
             return part
         parts = [(key, child) for key, child in parts_of(part) if (type(part), key) not in skipped]
@@ -100,6 +101,7 @@ def with_plain_text(value: Any, what: str) -> Any:
     """Return a value with Django's lazy strings converted to `str`, in the currently active language."""
     if _DJANGO_LAZY not in sys.modules:
         return value
+    # `replace_parts` turns each mapping that it copies into a plain dict, so the classes are put back.
     return with_dict_classes(replace_parts(value, is_lazy_text, lambda part, path: str(part), what), value)
 
 
@@ -118,6 +120,7 @@ def _is_unwritable_time(cls: type) -> bool:
 
 
 def _plain_time(part: Any, path: str) -> timedelta | None:
+    """Return a pandas Timedelta as a `timedelta`, without its nanoseconds, and NaT as None."""
     return timedelta(part.days, part.seconds, part.microseconds) if isinstance(part, timedelta) else None
 
 
@@ -139,6 +142,7 @@ def with_dict_classes(valid: Any, original: Any, depth: int = 0) -> Any:
     if cls is not dict or not isinstance(original, dict) or valid.keys() != original.keys():
         return valid
     rebuilt = {key: with_dict_classes(part, original[key], depth + 1) for key, part in valid.items()}
+    # Convert the dict as loading would: build the notes for its class and factory (`restoration.py`), and apply them.
     notes = class_note(type(original), dict) | detail_notes(original)
     # A defaultdict whose factory cannot be stored stays a plain dict.
     return rebuilt if type(original) is defaultdict and "factory" not in notes else restore_shallow(rebuilt, notes)

@@ -1,12 +1,18 @@
 """Writes values whose type only their receiver knows: messages, answers, payloads and edits.
 
-The sender has no declared type to validate against, so the value is written according to its own classes. Otherwise the
-stages are those of `Codec.dump`. The JSON must suit any receiver, even one that wants plain JSON. So must the *notes*,
-the entries of the type metadata that restore what JSON loses (see `restoration.py`).
+The sender has no declared type to validate against, so the value is written according to its own classes. The JSON must
+suit any receiver, even one that wants plain JSON. So must the *notes*, the entries of the type metadata that restore
+what JSON loses (see `restoration.py`). `dump_untyped` has these stages:
 
-To find losses, each *record* (a model, a dataclass or the like) is read back as if the receiver declared the sender's
-class. The receiver may declare another, so a difference is only a warning. `inspection/kinds.py` defines
-records and the other *kinds* of values: atoms, sequences, sets, mappings, arrays and so on.
+1. It reads the value's iterators into lists.
+2. `_write` writes the JSON, by the `_Rules` of the value's `Role`.
+3. `_checked_notes` reads each *record* (a model, a dataclass or the like) back as if the receiver declared the sender's
+   class, and builds the notes. The receiver may declare another class, so a difference is only a warning.
+4. It adds the *provenance*, which names the sender's classes, and the locations of secrets.
+
+*Plain* data, which has only JSON's own classes, skips the last two stages. `value` is the sender's object, `writable`
+is the same with substitutes for pandas' NaT and Timedelta, and `classes` are all the classes in it. `dump_undeclared`
+is the variant for a receiver that declares no type either.
 """
 
 from __future__ import annotations
@@ -156,10 +162,12 @@ def _checked_notes(value: Any, writable: Any, classes: set[type], what: str, rul
 
     `writable` is the same value after `with_plain_times`.
     """
+    # The reasons are "init", for a constructor that computes fields, and "names", for clashing aliases.
     reasons = {reason for compiled in filter(None, map(_record_type, classes)) for reason in compiled.needs_exact}
     # "exact" tells the receiver to read with `CompiledType.exact_validator`. A constructor that computes fields always
     # requires that. A name that can be mistaken for an alias matters only if records are written by name.
     is_exact = bool(reasons) if rules.by_name else "init" in reasons
+    # `_find_losses` fills this in, so it must run to its end before the notes are built.
     own_notes: _OwnNotes = {}
     warn_of_losses(what, list(_find_losses(value, writable, rules, is_exact, own_notes)))
     notes = _notes_for_any_receiver(writable, own_notes)
@@ -185,6 +193,7 @@ def dump_undeclared(value: Any, what: str, role: Literal["reply", "shown"]) -> s
     restore them. Records come back as dicts.
     """
     text = dump_untyped(value, what, role)
+    # Type metadata is trailing whitespace, so `rstrip` removes the old metadata.
     return text.rstrip() + metadata_for(notes_in(text) | _class_notes(value, from_json(text)))
 
 
@@ -205,6 +214,8 @@ def _class_notes(value: Any, data: Any) -> Notes:
         fields = getattr(value, "__pydantic_fields__", {})
         parts |= {field.serialization_alias: parts.get(name) for name, field in fields.items()}
         inner_notes["items"] = [_class_notes(parts.get(key), field_data) for key, field_data in data.items()]
+    # A mapping is paired with its JSON by position, as is any other container below. If the lengths differ, the parts
+    # get no notes.
     elif len(parts) == len(data) and isinstance(data, dict):
         inner_notes["items"] = list(map(_class_notes, parts.values(), data.values()))
         inner_notes["keys"] = list(map(_class_notes, parts, data))
@@ -258,9 +269,11 @@ def _record_data(record: Any, by_name: bool) -> Any:
     cls: type = type(record)
     compiled = _record_type(cls)
     # The class could not read the plain values of its fields, so its own serializer has to write them.
+    # x
     if compiled is not None and compiled.has_own_json:
         write = compiled.serializer.to_python
         return write(record, mode="json", by_alias=not by_name, fallback=to_json_data, warnings=False)
+    # `to_json` writes this record as its class specifies.
     if not by_name and not _has_ignored_serializers(cls):
         return record
     fields = {name: _to_writable_data(part, by_name, is_in_record=True) for name, part in parts_of(record)}
@@ -284,7 +297,9 @@ def _find_losses(value: Any, writable: Any, rules: _Rules, is_exact: bool, own_n
             yield from round_trip.changes
         if round_trip.problems and not is_generic:
             problem = round_trip.problems[0]
+            # The class's name replaces the "$" with which the path begins, as in "Order.items[].price".
             yield Loss(problem.path, f"{cls.__name__}{_INDEX.sub('[]', problem.path[1:])}: {problem.message}")
+    # A container is not checked as a whole, so descend to the records in its keys and parts.
     if round_trip is None or is_generic:
         for (key, part), (_, writable_part) in zip(parts_of(value), parts_of(writable), strict=True):
             if type(key) not in SCALARS:
@@ -312,12 +327,15 @@ def _round_trip(value: Any, writable: Any, rules: _Rules, is_exact: bool, own_no
         loaded = restore(loaded, _notes_for_any_receiver(writable, own_notes))
         if rules.has_documents and not classes_in(value).isdisjoint((File, Link)):
             loaded = replace_parts(loaded, lambda cls: cls is dict, _as_document, rules.role)
+        # The copy already has its notes, so every remaining difference is a finding (see `roundtrip.py`).
         round_trip = RoundTrip(compiled.excluded_fields, is_restored=True)
         round_trip.compare(value, loaded)
         may_have_own_notes = rules.has_own_notes and kind_of(value) == "record"
         if may_have_own_notes and (round_trip.problems or round_trip.losses):
             # Compare again, this time collecting notes for the differences. Only the rest remain findings.
             round_trip = RoundTrip(compiled.excluded_fields)
+            # A record that occurs twice already had its own notes applied above. The comparison then finds none, and
+            # they are kept.
             own_notes[id(writable)] = round_trip.compare(value, loaded) or own_notes.get(id(writable), {})
     # The user's validators may raise anything.
     except Exception:  # noqa: BLE001
@@ -331,6 +349,7 @@ def _round_trip(value: Any, writable: Any, rules: _Rules, is_exact: bool, own_no
 def _class_of_receiver(value: Any) -> type | None:
     """Return the class that a receiver would declare for a value; None for containers and values that are safe."""
     cls = type(value)
+    # A scalar of numpy or pandas.
     if scalars.name_of(cls) is not None:
         return cls
     if isinstance(value, datetime):
@@ -345,8 +364,8 @@ def _read_back(compiled: CompiledType, value: Any, rules: _Rules, is_exact: bool
     if not compiled.declared_classes.competing_classes:
         return (compiled.exact_validator if is_exact else compiled.usual_validator).validate_json(data), False
     provenance = Provenance(layout_of(value))
-    loaded, is_tagged = compiled.read_with_provenance(data, provenance, is_exact=is_exact)
-    return loaded, is_tagged and compiled.has_serializers and compiled.is_rearranged(value, data, provenance)
+    loaded, needed_provenance = compiled.read_with_provenance(data, provenance, is_exact=is_exact)
+    return loaded, needed_provenance and compiled.has_serializers and compiled.is_rearranged(value, data, provenance)
 
 
 def _as_document(part: dict[str, Any], path: str) -> Any:
@@ -355,7 +374,7 @@ def _as_document(part: dict[str, Any], path: str) -> Any:
 
 
 def _notes_for_any_receiver(value: Any, own_notes: _OwnNotes) -> Notes:
-    """Return the notes that are valid for any receiver. None of them overrides a class that the receiver declares."""
+    """Return the notes that are valid for any receiver, because they override no class that it declares."""
     if kind_of(value) == "array":
         return {"array": True}
     notes: Notes = {"binary": True} if isinstance(value, bytes) and not is_utf8(value) else detail_notes(value)
@@ -370,7 +389,7 @@ def _notes_for_any_receiver(value: Any, own_notes: _OwnNotes) -> Notes:
 
 
 def _notes_on_parts(value: Any, parts: dict[Any, Any], own_notes: _OwnNotes) -> Notes:
-    """Return the notes on a value's parts: by label in a set, by name if all keys are strings, else by position."""
+    """Return the notes on a value's parts: by hash in a set, by name if all keys are strings, else by position."""
     notes_by_key = {}
     for key, part in parts.items():
         if type(part) in SCALARS:
