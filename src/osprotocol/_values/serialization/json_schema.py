@@ -105,7 +105,6 @@ class _SchemaGenerator(GenerateJsonSchema):
             # An AliasPath reads a field from a nested object, which the schema does not show.
             return any(len(path) > 1 for field in fields for path in alias_paths(field.get("validation_alias", "")))
         # This is how `SkipValidation` looks: it accepts anything, but has the JSON Schema of the declared type.
-        # x
         is_unvalidated = node_type == "any" and "pydantic_js_annotation_functions" in node.get("metadata", {})
         return (
             is_unvalidated

@@ -268,8 +268,8 @@ def _record_data(record: Any, by_name: bool) -> Any:
     """Return the data to pass to `to_json` for a record, in which fields that its class encrypts stay encrypted."""
     cls: type = type(record)
     compiled = _record_type(cls)
-    # The class could not read the plain values of its fields, so its own serializer has to write them.
-    # x
+    # The class could not read the plain values of its fields, as with a `Json[...]` field, so its own serializer has to
+    # write them.
     if compiled is not None and compiled.has_own_json:
         write = compiled.serializer.to_python
         return write(record, mode="json", by_alias=not by_name, fallback=to_json_data, warnings=False)
