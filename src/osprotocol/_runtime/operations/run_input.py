@@ -28,7 +28,8 @@ class _LoadedInput(NamedTuple):
     """The result of `_read_input`.
 
     Attributes:
-        parameters: the workflow's parameters that have loaded the input; perhaps their lenient form.
+        parameters: the workflow's parameters that have loaded the input; perhaps `Parameters.lenient`, a copy that
+            ignores unknown fields.
         arguments: the arguments for the workflow's function.
         json: the JSON that was loaded, which lacks the `removed_arguments`.
         removed_arguments: the stored arguments whose parameters no longer exist, by path.
@@ -47,13 +48,17 @@ def load_input(attempt: Attempt, stored: str | bytes) -> Arguments:
         Unwind: the input does not fit the code, so the run is released to another worker, or asks for attention.
     """
     state = attempt.claim.state
+    # `load_or_stop` calls `_read_input`, and turns its error into a mismatch. Removed arguments count as unknown
+    # fields.
     parameters, arguments, data, unknown_fields = load_or_stop(
         attempt, INPUT_KEY, "input of the run", partial(_read_input, attempt), stored
     )
-    # `has_records`: some parameter's type has named fields, as a dataclass or a model does.
+    # `has_records`: some parameter's type has named fields, as a dataclass or a model does. Runs that release 0.1
+    # started are exempt from these checks.
     if parameters.has_records and not state.is_from_first_release:
         # Only an input that was written with a declared type can be compared with the current type. For any other
         # input, the check of unknown fields below is enough.
+        # The checksum identifies that declared type.
         if provenance_of(data).checksum:
             codec, values = parameters.as_loaded(arguments)
             check_type_change(attempt, INPUT_KEY, codec, data, values)
@@ -107,6 +112,8 @@ def _check_unknown_fields(attempt: Attempt, fields: dict[str, Any]) -> None:
     has_started = history.has_operations or attempt.claim.state.attempt > 1
     would_lose = any(value is not None for value in fields.values())
     must_ask = would_lose and not has_started and attempt.claim.state.cancel == "none"
+    # `covers_input`: a person has accepted the input. `codes_elsewhere` has the other workers' versions of the input
+    # that have not mismatched yet.
     if not history.accepts.covers_input and (must_ask or attempt.codes_elsewhere(for_input=True)):
         text = f"The input of the run has fields that the code does not know, and would lose: {names}"
         problems = [{"path": path, "message": "is not a field of its type"} for path in fields]
@@ -116,7 +123,9 @@ def _check_unknown_fields(attempt: Attempt, fields: dict[str, Any]) -> None:
             asked="an input without them",
             text=text,
             values={"problems": problems},
+            # What a person's answer ``accept`` records.
             accept=AcceptAs(INPUT_KEY, digest=None),
+            # If True, the run is only released for the other worker, and nobody is asked.
             may_replace=not must_ask,
         )
         attempt.stop_for_mismatch(difference)

@@ -1,10 +1,14 @@
 """Stops a run whose code is about to act as if a rejected approval had been granted.
 
 An `Approval` is always true, because correct code such as ``if approval and not approval.approved`` relies on that. The
-price is that ``if await ctx.wait_for_approval(...):`` also passes after a rejection. So the runtime observes what the
-code does with an approval that was rejected or has expired. If the code drops it or only tests its truth, and reads
-none of its attributes, that is an *unread rejection*. Before the code's next effect, `settle_unread_rejections` logs a
-warning, and in clear cases asks an operator.
+price is that ``if await ctx.wait_for_approval(...):`` also passes after a rejection. An approval that was rejected or
+has expired is an *unread rejection* if the code drops it or only tests its truth, and reads none of its attributes.
+
+1. `approvals.py` calls `observe_denied_approval` as it returns such an approval to the code.
+2. `_ApprovalObserver` notes an unread rejection in `attempt.diagnostics`, and removes it if the code reads the
+   approval.
+3. Before each step, start of a run or new chapter, `settle_unread_rejections` logs a warning. In clear cases (`stops`)
+   it also holds the run until an operator answers ``retry``, which here means "continue", or cancels the run.
 
 The conclusion depends only on the code's actions and on the journal, and never on when the object is freed. So a first
 pass, a replay and a warm run all agree.
@@ -66,6 +70,7 @@ def observe_denied_approval(
         attempt.claim.warn_once(unread.warning)
         return
     attempt.local(_Observers).add(observer)
+    # `Approval` looks up its observer here on each truth test and attribute read.
     observer_by_id[id(approval)] = observer
     # The result is passed up through a helper or a group, and dropped there. Only warn, because any answer may be good
     # enough, as in a race.
@@ -96,11 +101,13 @@ class _ApprovalObserver:
     def on_truth_test(self, frame: FrameType) -> None:
         """Note an unread rejection when the user's workflow code first tests the approval, as in ``if approval:``.
 
-        The run is stopped, unless the function also has ``.approved``, ``.outcome`` or ``.require`` from this line on,
-        and the result has other uses than the test. A wrong guess costs a needless request, or leaves only the warning.
+        If the test is the result's only use, the run is stopped. Otherwise it is stopped unless the function mentions
+        ``.approved``, ``.outcome`` or ``.require`` from this line on. A wrong guess costs a needless request, or leaves
+        only the warning.
         """
         if self._is_tested:
             return
+        # `running` holds an `OwnCode` in the workflow's function, and something else inside a step.
         is_workflow_code = isinstance(running.get(), OwnCode) and is_user_frame(frame)
         if not is_workflow_code:
             return
@@ -111,6 +118,7 @@ class _ApprovalObserver:
 
     def on_read(self) -> None:
         """Stop observing, and forget the unread rejection, because the workflow's code has read the approval."""
+        # `is_unobserved` is set while the engine itself inspects a value.
         if isinstance(running.get(), OwnCode) and not is_unobserved.get():
             observer_by_id.pop(id(self._approval), None)
             self._attempt.local(_Observers).discard(self)
@@ -163,6 +171,7 @@ async def settle_unread_rejections(attempt: Attempt, branch: Branch, effect: str
         undecided = _undecided(attempt, unread)
         if undecided and attempt.barrier.is_cancel_held_back:
             # The run is cancelling. Not even a `finally` block may make this call, so wait for the cancel.
+            # This wait has no outcome. It ends with the exception that stops the branch.
             await attempt.scheduler.wait_on(branch, StopWait())
         elif undecided:
             _ask_operator(attempt, undecided, effect)
@@ -175,8 +184,10 @@ def _undecided(attempt: Attempt, unread: Sequence[UnreadRejection]) -> list[Unre
     history = attempt.history
 
     def is_decided(rejection: UnreadRejection) -> bool:
+        # The cancel has decided the rejections that preceded it, so these do not hold up the cleanup.
         if attempt.cancellation.is_delivered and not rejection.is_in_cleanup:
             return True
+        # `_ask_operator` has stored the id of its request here. None means that nobody has been asked.
         marker_value = decode(history.markers.value_of(rejection.position, QuestionedRejection()))
         return marker_value is not None and marker_value["requestId"] in history.answered_holds
 
@@ -198,13 +209,17 @@ def _ask_operator(attempt: Attempt, undecided: Sequence[UnreadRejection], effect
     def open_request(transaction: Transaction) -> list[c.Entry]:
         if transaction.state(claim.key).cancel == "cancelling" and not is_in_cleanup:
             return []  # a cancel came first
-        key, digest = transaction.next_request_key(), shown_digest(prompt, payload)
-        command = c.OpenRequest(claim.epoch, key, "attention", None, prompt, payload, digest)  # it has no position
+        request_key, digest = transaction.next_request_key(), shown_digest(prompt, payload)
+        command = c.OpenRequest(
+            claim.epoch, request_key, "attention", None, prompt, payload, digest
+        )  # it has no position
         value = encode({"requestId": transaction.apply(claim.key, command).reply.id})
+        # Markers are stored as events of the same type as those of `ctx.patched`.
         markers = [c.Entry(PATCH, rejection.position, QuestionedRejection.name, value=value) for rejection in undecided]
         transaction.apply(claim.key, c.Record(claim.epoch, tuple(markers)))
         return markers
 
+    # Keep workers of releases before 0.3.0 away from the run.
     attempt.write_buffer.require_format(STABLE_REPLAY)
     attempt.write_buffer.transact(open_request, partial(_on_asked, attempt))
 

@@ -36,8 +36,15 @@ class RequestWait(ABC):
     """The wait of one branch for the request at a position.
 
     A subclass implements `open`, which says what is asked, and `on_decided`, which says what an answer means. The
-    caller awaits `outcome` once. That calls `open` unless the request exists, and `on_decided` when it has closed. If
-    `on_decided` rejects the answer, it is called again for the next answer.
+    subclasses are in `ask.py`, `outcome_requests.py` and `sagas/questions.py`. The order is:
+
+    1. The branch awaits `outcome` once. That has `open` called in a commit, unless the request exists.
+    2. The request closes. If it was answered or has expired, it is *decided*, and `_on_found` calls `on_decided`.
+    3. `on_decided` calls `deliver`, and `outcome` returns. Or it rejects the answer, and is called again for the next
+       one.
+
+    A request can also close as ``cancelled``. That gives no outcome, and only the branch of a saga's rollback asks
+    again.
     """
 
     def __init__(self, attempt: Attempt, branch: Branch, position: str) -> None:
@@ -66,6 +73,7 @@ class RequestWait(ABC):
         elif not self.branch.rolls_back:
             # Check the limit before the commit. An error from the commit could arrive after the run has been unloaded.
             check_open_request_limit(attempt.claim.id, scheduler.awaited_requests)
+        # The listener stays until `deliver` removes it. `is_waiting` tests for its presence.
         scheduler.listen(self.position, self._on_closed)
         if existing is None or existing.status == "cancelled":
             self._send_opening()
@@ -89,8 +97,10 @@ class RequestWait(ABC):
         """Let a subclass do bookkeeping before the outcome is queued. `moment` says when the request was decided."""
 
     def _send_opening(self) -> None:
-        # The commit itself may produce the outcome, because a message may already be stored. A rollback also counts as
-        # busy meanwhile: if it were parked, nothing would wake it for work that has ended just before the commit.
+        """Queue the transaction that calls `open`. `_on_opened` is called after its commit."""
+        # `for_outcome`: the commit itself may produce the outcome, because a message may already be stored. `is_busy`
+        # keeps a rollback from being parked meanwhile: nothing would wake it for work that has ended just before the
+        # commit.
         done = self.attempt.scheduler.track_work(self._on_opened, is_busy=self.branch.rolls_back, for_outcome=True)
         self.attempt.write_buffer.transact(self.open, done)
 
@@ -116,7 +126,8 @@ class RequestWait(ABC):
         elif operation.error is not None:
             attempt.scheduler.throw(self._wait, operation.error)
         elif not attempt.claim.is_over:
-            self._on_found(getattr(operation.result, "reply", None))  # a carried request may be decided already
+            # a request that is carried over from the previous chapter may be decided already
+            self._on_found(getattr(operation.result, "reply", None))
         attempt.pump()
 
     def _on_closed(self, changes: Mapping[int, Change]) -> None:
@@ -139,12 +150,14 @@ class RequestWait(ABC):
 
 
 def _moment_of(attempt: Attempt, position: str, request: RequestState) -> Moment:
-    """Return when a closed request was decided, which sets its place in the `OutcomeQueue`.
+    """Return when a closed request was decided, and remove its closing event from the history.
 
-    For a message, that is when it was sent. For an expiry, it is the deadline. A `Moment` is an instant and an
-    event number that breaks ties; see `_runtime/core/outcome_queue.py`.
+    The `Moment` sets the outcome's place in the `OutcomeQueue`: by instant, then by event number, then by message
+    number. `is_early` says that the outcome happened before the code waited for it. For a message, the instant is when
+    it was sent. For an expiry, it is the deadline.
     """
     event = attempt.history.take_answer(position)
+    # The event may be missing, or may have closed an earlier request at this position.
     fields = {} if event is None or event.at != request.closed_at else decode(event.value)
     is_recorded = fields.get("requestId") == request.id  # false if the request was decided between two chapters
     if request.status == "expired":
@@ -152,6 +165,7 @@ def _moment_of(attempt: Attempt, position: str, request: RequestState) -> Moment
         _, _, opening_event = request.id.rpartition("-")
         return Moment(request.expires_at or 0, int(opening_event), is_early=not is_recorded)
     if event is None or not is_recorded:
+        # There is no event to take the number from, so use the number that the run's next event will get.
         return Moment(request.closed_at or 0, attempt.claim.last_seen_event + 1, is_early=True)
     # The message was already stored when the code began to wait.
     if "sent" in fields:

@@ -3,8 +3,16 @@
 This happens when a deploy fixes a bug while the resulting rollback is under way. On replay, the new code continues
 where the journal says that the block failed. That would normally stop the run with a mismatch, and leave its work half
 undone. But once the code has registered all recorded undos, the rollback no longer needs the code. So `SagaSupervisor`
-*abandons* the block: it ignores whatever the code does next, lets the rollback finish, and then fails the attempt. A
-retry executes the fixed code.
+in `supervisor.py` *abandons* the block, with the help of `AbandonedBlocks`:
+
+1. At the mismatch, it gets the `blocks_to_abandon`. Unless `has_original_code_elsewhere`, it calls `add` for each
+   block,
+   starts their rollbacks, and ignores whatever the code does next.
+2. The replay skips the records for which `covers` is true, because no code will reach them.
+3. After the rollbacks, the attempt fails with `attempt_error`. A retry executes the fixed code.
+
+A *block* is one ``async with ctx.saga()`` statement. For a block at position 3, the positions of its *body* start with
+a prefix such as ``3.1.``, and those of its rollback with ``3.2.``.
 """
 
 from __future__ import annotations
@@ -65,6 +73,7 @@ class AbandonedBlocks:
 
     def _outermost_to_abandon(self, position: str) -> OpenBlock | None:
         """Return the outermost open block around `position` that can be abandoned; None if there is none."""
+        # `groups_around` yields the innermost first. A block counts as a group.
         for group in reversed(list(groups_around(position))):
             block = self._open_blocks.get(group)
             if block is not None and not self._has_undo_at(block, position) and self._can_be_abandoned(block):
@@ -87,6 +96,8 @@ class AbandonedBlocks:
             return False
         # If the rollback finished without being abandoned, the code may have handled the error and continued. The later
         # records then depend on that error.
+        # `rolled_back` is the rollback's last record, and `Rollback` stores `AbandonedSaga` with it if the block was
+        # abandoned.
         if recorded.rolled_back is not None and not attempt.history.markers.has(block.position, AbandonedSaga()):
             return False
         return has_all_undos(attempt, block)
@@ -140,6 +151,7 @@ class AbandonedBlocks:
 
 def has_all_undos(attempt: Attempt, block: OpenBlock) -> bool:
     """Return whether the replayed code has registered every undo that the journal has for a block."""
+    # These are the records whose calls the code has not made yet in this pass.
     unclaimed = attempt.cursor.unclaimed.items()
     return not any(_is_undo_in(block, position, record.kind) for position, record in unclaimed)
 

@@ -1,12 +1,21 @@
 """Runs the undos (compensating steps) of one saga block, newest first.
 
 A rollback runs in a branch of its own that has no parent, so neither the run's cancel nor the stop of a gather or race
-interrupts it. It records its start, waits until the block's steps and child runs have ended, executes the undos one at
-a time, and records its end. Where it cannot continue, it asks a person to retry or skip. Each record, undo and request
-takes the branch's next position, so a replay resumes the rollback where it left off.
+interrupts it. `Rollback._run` records the start, waits until the block's steps and child runs have ended, executes the
+undos one at a time, and records the end. Where it cannot continue, it asks a person to retry or skip.
 
-Usually the code that leaves the block waits in `Rollback.join`, and continues afterward. *Halted* code never continues:
-the attempt is out of time, or a deploy has changed the block (see `supervisor.py`).
+Each record, undo and request takes the branch's next position, so a replay resumes the rollback where it left off. For
+a block at position 3, these may be 3.2.1 (start), 3.2.2 (an undo fails), 3.2.3 (a person is asked), 3.2.4 (the undo
+again) and 3.2.5 (end). `branch.position` is the position taken last, `branch.next_position()` takes the next, and the
+function `next_position` only computes it.
+
+`SagaSupervisor` in `supervisor.py` creates the rollbacks. There are three cases:
+
+- Usually an error, a stop or a cancel leaves the block. The code waits in `Rollback.join`, and continues afterward.
+- The attempt is out of time (`HALTING_CAUSES`). The supervisor itself writes or replays the start record.
+- The block is *abandoned*: a deploy has removed the error that began its rollback (`abandoned.py`).
+
+In the last two cases the code is *halted*: it never continues.
 """
 
 from __future__ import annotations
@@ -47,13 +56,12 @@ class Rollback(BranchGroup):
 
     Args:
         attempt: the attempt that executes the block.
-        block: the block to roll back.
-        cause: why the block rolls back. `HALTING_CAUSES` are ``timeout`` and ``cut-off`` (the cleanup time is over);
-            the others are ``error``, ``stop`` and ``cancel``.
+        block: the block to roll back. `self.position` is the position of this block.
+        cause: why the block rolls back. `HALTING_CAUSES` are ``timeout`` and ``cut-off`` (the time for the cleanup
+            after a cancel is over); the others are ``error``, ``stop`` and ``cancel``.
         unfinished_work: finds the steps and child runs that the undos must wait for.
         on_end: called with the block once the rollback's last record is delivered.
-        is_abandoned: the cause is an error, but the deployed code no longer raises it, so no code leaves the block; see
-            `abandoned.py`.
+        is_abandoned: whether the block is abandoned. The cause is then ``error``.
     """
 
     is_rollback = True
@@ -68,6 +76,7 @@ class Rollback(BranchGroup):
         *,
         is_abandoned: bool,
     ) -> None:
+        # `stops` says whether a failure stops the group's other branches, and there are none.
         super().__init__(block.position, size=1, stops=False, is_race=False)
         self._attempt = attempt
         self._block = block
@@ -85,6 +94,7 @@ class Rollback(BranchGroup):
         """The wait of the branch that is suspended in `join`; None until a branch has joined."""
         self._may_code_continue = False
         """Whether `join` may return: the rollback has finished, and the code is not halted."""
+        # None: the branch has no parent.
         self._branch = attempt.spawn(self._run(), block.rollback_prefix, None, self)
         self.time_limit = _UndoTimeLimit(attempt, self._branch)
 
@@ -126,6 +136,7 @@ class Rollback(BranchGroup):
 
     async def _begin(self) -> None:
         """Replay or write the rollback's first record."""
+        # Take the position in every case, so that the undos come after it.
         position = self._branch.next_position()
         if self._cause in HALTING_CAUSES:
             return  # the supervisor has already written or replayed the record
@@ -159,6 +170,7 @@ class Rollback(BranchGroup):
         if recorded is not None:
             await replay_outcome(attempt, branch, branch.position, recorded.last)
         else:
+            # Not `durable`: only an effect has to wait until the earlier records are committed.
             await attempt.pass_boundary(branch, durable=False)
             await attempt.journal.record_outcome(branch, entry)
 
@@ -166,9 +178,10 @@ class Rollback(BranchGroup):
 
     async def _run_undo(self, undo: Undo) -> None:
         """Execute an undo until it succeeds or a person skips it."""
-        key = f"{self._attempt.claim.state.step_key_prefix}:{undo.position}"
-        while (failure := await self._execute(undo, key)) is not None:
-            if failure["type"] == Withdrawn.__name__:  # the time limit has cut the undo off
+        idempotency_key = f"{self._attempt.claim.state.step_key_prefix}:{undo.position}"
+        while (failure := await self._execute(undo, idempotency_key)) is not None:
+            # A replay has only the stored failure, so the class is recognized by its name.
+            if failure["type"] == Withdrawn.__name__:  # `_UndoTimeLimit` has interrupted the undo
                 self.time_limit.lift()  # whoever answers wants the rollback to finish
                 question = questions.about_overdue_undo(undo.name, self._branch.position)
             else:
@@ -178,21 +191,23 @@ class Rollback(BranchGroup):
                 self._skip(undo)
                 return
             # Retry with the key that the failed execution used. A transactional step adds a random part to its key.
-            key = failure.get(IDEMPOTENCY_KEY_FIELD, key)
+            idempotency_key = failure.get(IDEMPOTENCY_KEY_FIELD, idempotency_key)
             await self._await_undo_threads()
         await self._await_undo_threads()
 
     async def _await_undo_threads(self) -> None:
         """Wait for the threads that the undos have left running.
 
-        A try that was cut off must not run beside the next undo, or undo the work of a later retry of the run.
+        An interrupted try must not run beside the next undo, or undo the work of a later retry of the run.
         """
         await self._await_end_of(lambda: next(self._unfinished_work.steps_under(self._block.rollback_prefix), None))
 
-    async def _execute(self, undo: Undo, key: str) -> dict[str, Any] | None:
+    async def _execute(self, undo: Undo, idempotency_key: str) -> dict[str, Any] | None:
         """Execute an undo with its retries, at the next position. Return the record of its failure; None on success."""
         self.time_limit.begin_undo()
-        call = UndoCall(self._attempt, self._branch, undo, key, self.time_limit.stopped)
+        call = UndoCall(self._attempt, self._branch, undo, idempotency_key, self.time_limit.stopped)
+        # The undo sees the context variables of its registration. `perform` returns a failure instead of raising it, so
+        # `end_undo` is skipped only when the whole rollback ends.
         failure: dict[str, Any] | None = await within(undo.variables, call.perform())
         self.time_limit.end_undo()
         return failure
@@ -222,6 +237,7 @@ class Rollback(BranchGroup):
             if self._is_code_halted:
                 self._withdraw_waits()
             if block.inner_positions:
+                # Nothing else resolves this new `Wait`, so there is no time limit.
                 await self._unfinished_work.wait_until(self._branch, lambda: not block.inner_positions, Wait())
         await self._await_end_of(self._unfinished_in_body)
 
@@ -240,6 +256,7 @@ class Rollback(BranchGroup):
             position = request.position or ""
             if request.is_open and position.startswith(self._block.body_prefix) and not is_undo_request(request):
                 write_buffer.send(c.Withdraw(claim.epoch, position))
+        # `following`: the engine derives this cancel from the parent, so a child that has ended ignores it.
         cancel = c.Cancel(f"run:{claim.id}", "the parent run is rolling back", following=True)
         for work in self._unfinished_work.children_in(self._block):
             assert work.child_key is not None
@@ -256,8 +273,9 @@ class Rollback(BranchGroup):
         """Wait for unfinished work, and return the question to ask if it outlasts the cleanup time; else None."""
         attempt = self._attempt
         next_record = attempt.history.recorded.get(next_position(self._branch.position))
-        # An earlier pass has already waited here. If it went on to ask a person, return a placeholder question, so that
-        # the caller replays the recorded request.
+        # A record at the next position shows that an earlier pass has already waited here. If it is a request, that
+        # pass asked a person. Return any question then, so that `_ask` takes the position and finds the recorded
+        # request.
         if next_record is not None:
             if next_record.is_attention:
                 return questions.about_unfinished_work(SAGA, self.position, "earlier work")
@@ -266,20 +284,22 @@ class Rollback(BranchGroup):
         return None if work is None else questions.about_unfinished_work(work.name, work.position, work.description)
 
 
-def _cancel_child(key: int, cancel: c.Cancel, transaction: Transaction) -> None:
+def _cancel_child(run_key: int, cancel: c.Cancel, transaction: Transaction) -> None:
     """Cancel the child run with this row key, unless it has been deleted."""
-    if transaction.state_if_any(key) is not None:
-        transaction.apply(key, cancel)
+    if transaction.state_if_any(run_key) is not None:
+        transaction.apply(run_key, cancel)
 
 
 class _UndoTimeLimit:
-    """Cuts off an undo of a cancelled run when the run's own ``graceful_timeout_ms`` has passed.
+    """Interrupts an undo of a cancelled run once the ``graceful_timeout_ms`` that the program has set has passed.
 
-    The default cleanup time never cuts off an undo. The undos share one period, which begins with the first undo after
-    the cancel. A question to a person, or a wait for a step's limit, starts the period again.
+    If the program has set none, undos have no limit. All undos share one period, which begins with the first undo after
+    the cancel, so `end_undo` leaves the timer running. A question to a person, or a wait for a step's limit, starts the
+    period again.
 
-    `Rollback` brackets each undo with `begin_undo` and `end_undo`; the timer also runs between undos. The supervisor
-    calls `start` when a cancel arrives, in case an undo is already executing.
+    `Rollback` brackets each undo with `begin_undo` and `end_undo`. The supervisor calls `start` when a cancel arrives,
+    in case an undo is already executing. A timer that has fired stays in `_timer`, so no new period begins until
+    `stop`, which `Rollback` calls before each question and at its end.
     """
 
     def __init__(self, attempt: Attempt, branch: Branch) -> None:
@@ -295,7 +315,7 @@ class _UndoTimeLimit:
         self.start()
 
     def end_undo(self) -> None:
-        """Note that the undo has ended, and let the branch execute steps again if the undo was cut off."""
+        """Note that the undo has ended, and let the branch execute steps again if the undo was interrupted."""
         self._is_in_undo = False
         self._branch.end_withdrawal()
 
@@ -333,8 +353,10 @@ class _UndoTimeLimit:
         """Interrupt the current undo with `Withdrawn`, or try again later if that is not possible yet."""
         branch, wait = self._branch, self._branch.wait
         if branch.step is not None:
+            # The undo's function is executing. Cancel it, so that its try raises `Withdrawn`.
             branch.withdraw_step()
         elif self._is_in_undo and wait is not None and wait.due_at and not wait.done():  # in a retry delay
+            # The run may be lingering during the delay, so mark it as executing again.
             self._attempt.eviction.activate()
             self._attempt.scheduler.throw(wait, Withdrawn())
         elif self._attempt.claim.state.open_requests:  # the run is waiting for an answer, so allow another period

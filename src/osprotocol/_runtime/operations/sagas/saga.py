@@ -2,11 +2,16 @@
 
 A *block* is one ``async with ctx.saga()`` statement, and its *edges* are its start and its normal end. An *undo* is a
 compensating step, which runs in the block's *rollback* if the block does not complete. Both edges and each registration
-take a position and have a record, so a replay notices when a deploy has changed them. `supervisor.py` keeps the open
-blocks and starts their rollbacks.
+take a position and have a record, so a replay notices when a deploy has changed them. For a block at position 3, the
+start is at 3, the registrations, steps and end are at 3.1.1, 3.1.2 and so on, and the rollback is under 3.2.
+
+`__aenter__` opens the block, `undo` adds to it, and `__aexit__` calls `_complete`, or `_roll_back` after an exception.
+`SagaSupervisor` in `supervisor.py` keeps the open blocks and starts their rollbacks.
 
 Entering a block and registering an undo normally do not suspend the code. The end of a block waits for a commit, but no
 outcome is delivered meanwhile. So no other branch can win a race between a block's last step and its end.
+
+A *cancel* is that of the whole run. A *stop* is how a group ends one of its branches, such as the loser of a race.
 """
 
 from __future__ import annotations
@@ -93,11 +98,13 @@ class EmbeddedSaga(Saga):
     def _replay_or_record_start(self, position: str) -> int:
         """Replay or write the block's first record, and return the branch number of the block's body."""
         attempt = self._attempt
+        # `check_recorded` returns None at a new position, and stops the run if the position has another call's record.
         recorded = check_recorded(attempt, position, _BlockEdge(STARTED))
         if recorded is not None:
             return int(decode(recorded.last.value)["branch"])
         self._check_not_inserted(position, "it has a new ctx.saga() before that")
         body_branch = attempt.history.saga_branch_at(position)
+        # Keep workers of releases without sagas away from the run.
         attempt.write_buffer.require_format(SAGAS)
         attempt.journal.record(c.Entry(STARTED, position, SAGA, value=encode({"branch": body_branch})))
         return body_branch
@@ -139,6 +146,7 @@ class EmbeddedSaga(Saga):
             or self._supervisor.is_being_undone(position)
             or not _ENDING_HOLDS.isdisjoint(attempt.barrier.holds)
         ):
+            # Suspend the code like any other operation of `ctx`, so that the interruption can be raised in it.
             await ContextOperation(attempt, "ctx.saga", _wait_at_edge)
 
     # -------------------------------------------------------------- registering
@@ -159,6 +167,7 @@ class EmbeddedSaga(Saga):
                 self._attempt.claim, f"saga.undo at {location_of(call_site)}: {warning}"
             )
         definition = step_definition(fn)
+        # A result type that cannot be stored fails now, and not in the rollback.
         definition.result.check()
         arguments = Arguments(args, kwargs)
         copies = copy_arguments(args, kwargs)
@@ -168,7 +177,7 @@ class EmbeddedSaga(Saga):
             block.undos.append(Undo(order, position, definition, copies, contextvars.copy_context()))
 
     def _replay_or_record_undo(self, registration: _UndoRegistration) -> int | None:
-        """Replay or write the registration of an undo, and return the undo's `order`.
+        """Replay or write the registration of an undo, and return the number by which the rollback sorts the undo.
 
         None means that the rollback has already begun, so the undo will not run.
         """
@@ -192,11 +201,13 @@ class EmbeddedSaga(Saga):
         block = self._block
         if self._attempt.claim.is_over:
             return  # the run is only being unloaded from this worker, so nothing rolls back
+        # Whether the branch that entered the block is the one that leaves it.
         is_own_task = block is not None and self._attempt.scheduler.current_branch() is self._branch
         # asyncio closes an abandoned async generator at an unpredictable time, which a replay could not repeat.
         # `SagaSupervisor.close_leftovers` rolls the block back when the workflow's function ends.
         if isinstance(error, GeneratorExit) and not is_own_task:
             return
+        # Another prefix means that the branch is not directly in this block, as when an inner block is still open.
         if block is None or not is_own_task or self._branch.prefix != block.body_prefix:
             raise _misuse_error(self._call_site, LEFT_OPEN_PROBLEM)
         if error is not None:
@@ -244,12 +255,13 @@ class EmbeddedSaga(Saga):
         if not block.undos or attempt.claim.state.cancel == "cancelling" or "check" in attempt.barrier.holds:
             return False
         # A block that has awaited nothing has had no effect. If it waited for a commit, other runnable branches would
-        # get ahead of it, which would not happen in a replay.
+        # get ahead of it, which would not happen in a replay. So it checks only if its branch is the only runnable one.
         return self._has_yielded or attempt.scheduler.runnable == 1
 
     async def _record_unless_cancelled(self, entry: c.Entry) -> bool:
         """Commit `entry` unless the store has a cancel for the run by then. Return whether the entry was written."""
         claim, scheduler, branch = self._attempt.claim, self._attempt.scheduler, self._branch
+        # Empty until the commit has ended; then it has the result of `record`.
         commit_results: list[bool] = []
 
         def record(transaction: Transaction) -> bool:
@@ -356,6 +368,7 @@ class _UndoRegistration(DescribedStep):
 
     def entry(self) -> c.Entry:
         """Return the journal entry that records the registration."""
+        # This computes `digest` and `names`; see `DescribedStep`.
         self.complete()
         digest = with_details(self.digest, CallDetails(self.names))
         return c.Entry(UNDO_REGISTERED, self.position, self.name, digest, value=self._value)

@@ -44,7 +44,17 @@ def supervisor_of(attempt: Attempt) -> SagaSupervisor:
 
 
 class SagaSupervisor:
-    """The open blocks and the rollbacks of one attempt. `Attempt` calls it through the `Sagas` protocol.
+    """The open blocks and the rollbacks of one attempt.
+
+    Its callers are:
+
+    - `saga.py`, for the code: `open` when it enters a block, and `complete` or `roll_back` when it leaves.
+    - `Attempt`, through the `Sagas` protocol: `replay_halt` during the replay, `advance` after the replay, and
+      `can_abandon` and then `abandon_around` at a mismatch.
+    - `_engine/worker/completer.py`: `halt` at the run's timeout.
+    - `operations/context.py`: `close_leftovers` when the workflow's function has ended.
+
+    A `Rollback` (`rollback.py`) runs in a branch of its own from its creation, and calls `_close` at its end.
 
     Attributes:
         new_undo_orders: yields `Undo.order` for the undos that this pass registers for the first time. A replayed undo
@@ -84,7 +94,7 @@ class SagaSupervisor:
         return self._block_around(position) is not None
 
     def _block_around(self, position: str) -> OpenBlock | None:
-        """Return the innermost open block that a position is in."""
+        """Return the innermost open block that a position is in; None if there is none."""
         return next((self._open_blocks[group] for group in groups_around(position) if group in self._open_blocks), None)
 
     def is_being_undone(self, position: str) -> bool:
@@ -97,7 +107,11 @@ class SagaSupervisor:
         return False
 
     def open(self, position: str, body_branch: int) -> OpenBlock:
-        """Register and return the block that the code enters at `position`, whose body has the number `body_branch`."""
+        """Register and return the block that the code enters at `position`.
+
+        `body_branch` is the branch number in the positions of its body: with 1, a block at 3 has 3.1.1, 3.1.2 and so
+        on.
+        """
         block = self._open_blocks[position] = OpenBlock(position, body_branch, self._block_around(position))
         if block.outer is not None:
             block.outer.inner_positions.add(position)
@@ -173,6 +187,7 @@ class SagaSupervisor:
         A record in the body of an abandoned block is skipped. The start of a rollback after a timeout, or after the end
         of the cleanup time, halts this pass too, once the code has registered all undos of that block.
         """
+        # `expected` is the next record that the replay waits for; None once all have been replayed.
         attempt, expected = self._attempt, self._attempt.cursor.expected
         if expected is None:
             return False
@@ -186,6 +201,7 @@ class SagaSupervisor:
         block = self._open_blocks.get(group_of(expected.position))
         if cause not in HALTING_CAUSES or block is None or not has_all_undos(attempt, block):
             return False
+        # Count the start record as replayed, because `Rollback` leaves it alone for these causes.
         attempt.cursor.advance()
         self.halt(cause)
         self.roll_back(block, cause)
@@ -199,6 +215,7 @@ class SagaSupervisor:
         if not blocks:
             return False
         outermost = blocks[-1]
+        # If this pass is already rolling the block back, the code has left it, and the mismatch is an ordinary one.
         return outermost.position not in self._rollbacks
 
     def abandon_around(self, position: str) -> bool:
@@ -253,9 +270,11 @@ class SagaSupervisor:
             block for position, block in self._open_blocks.items() if position not in self._rollbacks
         ]
         for block in reversed(blocks_to_roll_back):
+            # The run may be lingering, so mark it as executing again.
             attempt.eviction.activate()
             if self._halt_cause in HALTING_CAUSES:
                 rollback = self.roll_back(block, self._halt_cause)
+                # For these causes, `Rollback` does not write its start record itself.
                 attempt.journal.record(rollback.start_entry())
             else:
                 self._abandon(block)
@@ -271,10 +290,11 @@ class SagaSupervisor:
     # ------------------------------------------------------------- cleanup time
 
     def _enforce_cleanup_time(self) -> None:
-        """Enforce the cleanup time of a cancelled run, by halting code that stays in a block for too long.
+        """Halt the code of a cancelled run if it stays in a block for longer than the cleanup time.
 
-        While a block is open, the store has no deadline for the cancel, because that would end the run without its
-        undos. The time starts again after each rollback and each wait for a request.
+        The *cleanup time* is how long code may continue after a cancel (``graceful_timeout_ms``). While a block is
+        open, the store has no deadline for the cancel, because that would end the run without its undos. The time does
+        not count during a rollback or a wait for a request, and starts again afterward.
         """
         attempt = self._attempt
         if not self._has_seen_cancel:
@@ -294,6 +314,7 @@ class SagaSupervisor:
             self.halt("cut-off")
         else:
             self._cleanup_started_at = since
+            # `pump` leads back to this method, through `advance`.
             self._cleanup_timer = clock.call_at(deadline, attempt.pump)
 
     def _stop_cleanup_clock(self) -> None:

@@ -4,9 +4,14 @@ An undo that ran before that work had ended would find nothing to undo, and the 
 afterward. Three kinds of work can outlast a block's code:
 
 - Child runs.
-- The steps of *halted* code, which never continues, as after the run's timeout; see `supervisor.py`.
+- The steps of *halted* code: code that the runtime has given up where it stands, as at the run's timeout.
 - *Abandoned threads*, which still execute a step that has timed out or was cancelled, because Python cannot stop a
   thread. The journal lists these threads, including those of child runs and of other workers.
+
+`Rollback` in `rollback.py` calls `wait_for` before its first undo, and after each undo for that undo's threads. It asks
+a person about work that outlasts the *cleanup time*, which is the run's ``graceful_timeout_ms``.
+
+For a block at position 3, the body's positions start with a prefix such as ``3.1.``, and the rollback's with ``3.2.``.
 """
 
 from __future__ import annotations
@@ -59,6 +64,7 @@ class UnfinishedWork:
 
     def ignore_threads(self, block: OpenBlock) -> None:
         """Stop waiting for the threads that a block and its undos have abandoned so far."""
+        # The prefix below, such as "3.", covers both the body and the rollback.
         threads = self._attempt.history.abandoned_threads.items()
         self._ignored_threads.update(
             thread_id for thread_id, event in threads if _is_thread_under(event, f"{block.position}.")
@@ -89,6 +95,7 @@ class UnfinishedWork:
     def children_in(self, block: OpenBlock) -> list[RunningWork]:
         """Return the child runs that the block's body has started and that have not ended."""
         state, counts = self._attempt.claim.state, self._attempt.history.counts
+        # Together, these two count the run's unfinished children.
         if not (state.children_moving or state.children_waiting):
             return []
         # Query the store again only after a child run has started or ended.
@@ -103,16 +110,18 @@ class UnfinishedWork:
         """Fill `_children_by_group` from the store."""
         reader = self._attempt.worker.store.loop_reader
         self._children_by_group = {}
-        for (key,) in reader.rows("children", (self._attempt.claim.key,)):
-            if key not in self._child_by_key:
-                child = reader.load(key)
+        for (child_key,) in reader.rows("children", (self._attempt.claim.key,)):
+            if child_key not in self._child_by_key:
+                child = reader.load(child_key)
                 if child is None:
                     continue  # the child run has just ended and was deleted
                 # The description omits the child's id and workflow, because a person who may read this run's requests
                 # may not be allowed to see the child run.
                 position = child.position or ""
-                self._child_by_key[key] = RunningWork("ctx.run", position, f"the child run at position {position}", key)
-            work = self._child_by_key[key]
+                self._child_by_key[child_key] = RunningWork(
+                    "ctx.run", position, f"the child run at position {position}", child_key
+                )
+            work = self._child_by_key[child_key]
             for group in groups_around(work.position):
                 self._children_by_group.setdefault(group, []).append(work)
 
@@ -140,8 +149,8 @@ class UnfinishedWork:
     def _is_progressing_child(self, work: RunningWork) -> bool:
         """Return whether `work` is a child run that is making progress by itself, so that the wait should continue.
 
-        That applies only under the default cleanup time. The child must have no open request, and must be claimed by a
-        worker or have an open saga.
+        The child must have no open request. It must also be claimed by a worker, or have an open saga, which it must
+        roll back before it ends. If the program has set ``graceful_timeout_ms`` itself, that time is never extended.
         """
         attempt = self._attempt
         if work.child_key is None or attempt.cancellation.clock.is_set_by_program:
@@ -159,15 +168,19 @@ class UnfinishedWork:
         attempt, wait = self._attempt, Wait()
         period_us = attempt.cancellation.clock.period_us
         ends_at = attempt.worker.clock.now() + period_us
+        # This timer is on the worker's clock. Pause time beyond the present `paused_us` postpones it, and the number of
+        # the next event only orders it among outcomes of the same instant. The queue drops it if the wait ends earlier.
         attempt.outcome_queue.add_timer(
             ends_at, attempt.claim.state.paused_us, attempt.claim.last_seen_event + 1, branch, wait
         )
         with ExitStack() as stack:
             # The timer is not in the journal, so a parked run would start the period again in its next pass.
             stack.enter_context(attempt.eviction.pinned())
-            # A step takes real time. Count the attempt as busy, which keeps the virtual clock of a test from advancing,
-            # and measure the period with the event loop's timer.
+            # A step takes real time, even in a test with a virtual clock. Count the attempt as busy, which keeps that
+            # clock from advancing, and add a second timer on the event loop. Whichever timer fires first ends the wait.
             if is_step:
+                # `track_work` returns the function that ends the busy state. `for_outcome` is for work that yields an
+                # outcome.
                 stack.callback(attempt.scheduler.track_work(is_busy=True, for_outcome=False))
                 timer = attempt.worker.loop.call_later(period_us / US_PER_S, attempt.scheduler.resolve, wait)
                 stack.callback(timer.cancel)
@@ -191,7 +204,7 @@ class UnfinishedWork:
     def resume_waiting(self) -> bool:
         """Resume the branches whose conditions hold, and return whether there were any.
 
-        The supervisor calls this whenever all branches are suspended.
+        `SagaSupervisor.advance` in `supervisor.py` calls this whenever all branches are suspended.
         """
         ready = [wait for wait, condition in self._condition_by_wait.items() if not wait.done() and condition()]
         for wait in ready:
