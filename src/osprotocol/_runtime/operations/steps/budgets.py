@@ -44,8 +44,8 @@ _MAX_SPENT = {"usd": limits.SPENT_USD, "tokens": limits.SPENT_TOKENS}
 async def wait_for_budget(attempt: Attempt, branch: Branch, step: str) -> Exception | None:
     """Wait until the run may spend again, asking a person for more budget if necessary.
 
-    The request is one gate on the run that owns the budget, so it holds all steps of that run. `step` is the name of
-    the step that is about to begin.
+    The request is a *gate*: it has no position, and holds all steps of the run that owns the budget. `step` is the name
+    of the step that is about to begin.
 
     Returns:
         None if the step may begin. Otherwise the error with which it fails: a person has denied more budget, or the
@@ -57,11 +57,13 @@ async def wait_for_budget(attempt: Attempt, branch: Branch, step: str) -> Except
     if branch.rolls_back:
         return None  # a saga's undos must run, since the exhausted budget may be the reason for the rollback
     request_errors: list[Exception] = []
-    # A run that is being cancelled may clean up regardless of its budget.
+    # `is_under_budget` says that a budget applies to the run, and not that any of it is left. A run that is being
+    # cancelled may clean up regardless of its budget.
     while is_under_budget(attempt.claim.state.policy) and attempt.claim.state.cancel == "none":
         exhausted = exhausted_budget_of(attempt.claim.state)
         parent_id = attempt.claim.state.parent_id
         if exhausted is None and parent_id is not None:
+            # This reads the ancestors from the store. `for_outcome` is for reads that may yield an operation's outcome.
             exhausted = await await_read(attempt, branch, partial(_nearest_exhausted, parent_id), for_outcome=False)
         if exhausted is not None and not exhausted.is_final:
             attempt.write_buffer.transact(
@@ -109,12 +111,13 @@ def _request_budget(attempt: Attempt, transaction: Transaction) -> None:
         lineage.insert(0, owner)
     if exhausted is None or exhausted.is_final:
         return  # a person has granted or denied more budget meanwhile
+    # Of a run, `is_final` means that it has ended; of a budget, that a person has denied more.
     if owner.is_final or owner.cancel != "none":
         return  # the owner has ended or is being cancelled, so nobody can be asked
     if not any(request.is_open and is_for_budget(request) for request in owner.requests):
         command = _budget_request(transaction.next_request_key(), exhausted, transaction.journal(owner.key))
         transaction.apply(owner.key, command)
-    # Each child follows its parent's pause, even if a person had resumed that child separately.
+    # With `following`, each child follows its parent's pause, even if a person had resumed that child separately.
     for parent, child in pairwise(lineage):
         transaction.apply(
             child.key, c.Pause(f"run:{parent.id}", f"run {owner.id} has spent its budget", following=True)
@@ -154,6 +157,7 @@ def _budget_request(request_key: int, exhausted: ExhaustedBudget, events: Sequen
         "default": exhausted.proposed_increase,
     }
     return c.OpenRequest(
+        # Neither an epoch nor a position, because a gate does not come from the code of the run that it holds.
         epoch=None,
         key=request_key,
         kind="input",

@@ -1,11 +1,15 @@
 """`StepCall`: the state of one call of `ctx.step`, which all tries of the step share.
 
-The base class `DescribedStep` has the call's position, arguments and *digest*, the text by which a later pass
-recognizes the call. This subclass adds what executing the call needs: its journal entries, its idempotency key, its
-checkpoints, and the arguments for each try. `UndoCall` and `PlainTaskCall` override parts of it.
+The base class `DescribedStep` (`_runtime/calls/describe.py`) has what identifies the call: its `position`, its
+`arguments` and their `names`, the step's own `copies` of them, its `identity` (all that the function receives,
+including its closure), and its `digest`, the text by which a later pass recognizes the call. This subclass adds what
+executing the call needs. `UndoCall` and `PlainTaskCall` override parts of it.
 
-A call that is not replayed goes through `prepare_records`, `assign_key_and_title`, `watch_arguments`, then
-`arguments_for_try` for each try, and finally `end_execution`.
+For a call that is not replayed, the order is `prepare_records` (called by `execute.py`), `assign_key_and_title`
+(`reuse.py`), `watch_arguments` (`execute.py`), `arguments_for_try` for each try (`step_try.py`), and `end_execution`
+(`execute.py`).
+
+A *key* is always an idempotency key here. A step is *interrupted* if the journal says only that it was running.
 """
 
 from __future__ import annotations
@@ -62,6 +66,8 @@ class StepCall(DescribedStep):
     def entry(self, type: str, value: str | None = None, started_at: int | None = None) -> c.Entry:
         """Return a journal entry for this call, with an event type such as ``step.completed`` and a JSON value."""
         # The stored digest also says how the call was made. Most calls have only the names of their arguments to add.
+        # The others also say which of several identical calls in a `ctx.host` this is, whether the branch has lost a
+        # race, or which generated values, such as those of `ctx.uuid()`, the code has seen.
         lost_race = self.branch.group is not None and self.branch.has_lost_to_result
         if self.branch.identical_calls or lost_race or self.caller.generated_values is not None:
             identical_calls = tuple(map(operator.call, self.branch.identical_calls))
@@ -70,6 +76,7 @@ class StepCall(DescribedStep):
             )
         else:
             digest = with_names(self.digest, self.names)
+        # None is `at`, which only a copied entry has.
         return c.Entry(type, self.position, self.name, digest, started_at, value, None, self.title)
 
     def result_entry(self, data: bytes, started_at: int | None = None) -> c.Entry:
@@ -85,12 +92,13 @@ class StepCall(DescribedStep):
 
         `begun` is the unfinished record at the call's position; None if there is no record.
         """
-        # An earlier attempt may have passed the same arguments in another way, such as by keyword.
+        # If earlier attempts have left records to match, one may have the same arguments passed in another way, such as
+        # by keyword. The call then adopts that way, so that the digests are equal.
         if begun is None and self.attempt.history.has_leftovers:
             self.adopt_earlier_spelling()
         self.complete()
-        # Workers of release 0.2.0 compute another digest for some calls, and must not replay a run that records the
-        # newer one. A step that has already begun keeps the digest of its record.
+        # Old releases only: workers of 0.2.0 compute another digest for some calls, and must not replay a run that
+        # records the newer one. A step that has already begun keeps the digest of its record.
         keeps_digest = begun is not None and not begun.is_interrupted
         is_new_to_old_workers = self.identity is not None and self.identity.has_legacy_digest
         if is_new_to_old_workers and not keeps_digest:
@@ -103,6 +111,8 @@ class StepCall(DescribedStep):
         it calls see the same key again.
         """
         history, definition = self.attempt.history, self.definition
+        # The position's own key may be used up: another step was called there (`displaced`), or a retry has begun a
+        # rolled-back saga again (`discarded`).
         may_have_other_key = recorded is not None or history.displaced or history.markers.discarded
         if may_have_other_key:
             self._take_key(recorded)
@@ -116,6 +126,7 @@ class StepCall(DescribedStep):
         """Take over the key that this call had before, or choose a new key if another step has used this position's."""
         key_prefix = self.attempt.claim.state.step_key_prefix
         key, earlier_record = self.attempt.matcher.take_key(self, recorded, key_prefix)
+        # A call that continues an earlier record is journaled under that record's digest.
         if earlier_record is not None and earlier_record.digest != self.digest:
             self.digest, self.names = earlier_record.digest, earlier_record.details.names
         self.key = None if key == f"{key_prefix}:{self.position}" else key
@@ -138,11 +149,14 @@ class StepCall(DescribedStep):
         if iterators_of(identity):
             register_iterators(self.attempt, self.name, self.position, identity)
             self.bookmarks = None if self.definition.options.retry is None else Bookmarks(identity)
+        # `watched` has the data that the function gets without a copy, as through its closure, and `objects` the live
+        # objects.
         is_watched = identity.captured_state.watched or identity.captured_state.objects
         return OriginalsSnapshot(identity) if is_watched and not self.branch.has_concurrent_code else None
 
     def arguments_for_try(self) -> CallArguments:
         """Return the arguments for one try. If the step has retries, they are new copies, which the try may change."""
+        # There are no copies if all arguments are positional scalars.
         if self.copies is None:
             return self.arguments.args, self.arguments.kwargs
         return self.copies if self.definition.options.retry is None else copy_arguments(*self.copies)

@@ -1,12 +1,17 @@
 """Warns in the log of a retried run that it repeats a step whose result was discarded.
 
 If a step returns after it has seen its stop signal (`current_step().cancelled`), its result may cover only part of the
-work. `Try` then discards the value, and journals only a late result with ``finished: false``. A retry of the run
-executes the step again, although the step may have done all of its work, so the user should know.
+work. `Try` in `step_try.py` then discards the value, and journals only that fact, which `History.discarded_results`
+lists. A retry of the run executes the step again, although the step may have done all of its work, so the user should
+know.
 
-There is one function for each moment at which this can become known: when the step begins again, when a person retries
-the run, and when a slow thread returns after the retry has begun. All three use the same text, so that the warning
-appears only once.
+There is one function for each moment at which this can become known:
+
+- `warn_before_repeating`, from `reuse.py`, when the step begins again.
+- `warnings_for_retry`, from `_engine/runs/inheritance.py`, when a person retries the run.
+- `warn_started_retry`, from `step_try.py`, when a slow thread returns after the retry has begun.
+
+All three use the same text, so that the warning appears only once.
 """
 
 from __future__ import annotations
@@ -50,29 +55,30 @@ def warnings_for_retry(kept: History) -> list[str]:
 
 def warn_started_retry(call: StepCall) -> None:
     """Add the warning to a retry that had already begun when the result was discarded, as after a slow thread."""
-    stopped = call.attempt.claim.state
+    stopped_run = call.attempt.claim.state
     text = _warning(call.name, call.position)
 
     def write(transaction: Transaction) -> None:
-        retry = _retry_of(transaction, stopped)
-        if retry is None or transaction.rows("log_with_message", retry.key, text):
+        retry_run = _retry_of(transaction, stopped_run)
+        # The query finds out whether that run's log already has the warning.
+        if retry_run is None or transaction.rows("log_with_message", retry_run.key, text):
             return
-        record = read_journal(transaction.journal(retry.key)).recorded.get(call.position)
+        record = read_journal(transaction.journal(retry_run.key)).recorded.get(call.position)
         # A retry that keeps the step's failure does not execute the step again.
         has_kept_failure = record is not None and record.failure is not None
         if not has_kept_failure:
-            transaction.log(LogRow(retry.key, transaction.now, "warning", text, retry.attempt))
+            transaction.log(LogRow(retry_run.key, transaction.now, "warning", text, retry_run.attempt))
 
     call.attempt.worker.writer.execute_nowait(write)
 
 
-def _retry_of(transaction: Transaction, stopped: RunState) -> RunState | None:
-    """Return the run in which the next attempt after `stopped` has begun; None if no such attempt has begun.
+def _retry_of(transaction: Transaction, stopped_run: RunState) -> RunState | None:
+    """Return the run in which the next attempt after `stopped_run` has begun; None if no such attempt has begun.
 
     That is the same run after an automatic retry, and its successor after a manual retry.
     """
-    state = transaction.state(stopped.key)
-    if state.attempt > stopped.attempt:
+    state = transaction.state(stopped_run.key)
+    if state.attempt > stopped_run.attempt:
         return state
     successor = transaction.find(state.successor) if state.successor else None
     return successor if successor is not None and is_retry(successor) else None

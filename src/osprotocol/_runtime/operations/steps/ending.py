@@ -1,10 +1,9 @@
 """Decides how a try of a step has ended, from a record of what was observed.
 
 A try is *cut off* if something interrupted its function, so that nobody knows how much of the work is done. The hard
-case is a function that returns after it was told to stop: its result may cover only half of the work.
-
-The *stop signal* is `current_step().cancelled`. A step is *withdrawn* if its caller no longer waits for it. *Hosted
-code* is the code inside `ctx.host`, such as an agent framework, and an *undo* is a step that compensates in a saga.
+case is a function that returns after it was told to stop: its result may cover only half of the work. The engine tells
+a function to stop in two ways: it sets the *stop signal*, `current_step().cancelled`, and it cancels the asyncio task
+of the step's branch. `TryObservation` lists the reasons.
 
 `step_try.py` observes, this module decides, and `step_try.py` and `execute.py` act on the decision::
 
@@ -15,8 +14,8 @@ code* is the code inside `ctx.host`, such as an agent framework, and an *undo* i
                                                                                          ▼
     the function raises ─────────────────────────────────────────────────────────► ending_of ─► any other `Ending`
 
-An `Unwind` or the run's own `CancelledError` passes through the step, and gets no `Ending`. A result that
-arrives from a step's process is always kept.
+An `Unwind` or the run's own `CancelledError` passes through the step, and gets no `Ending`. Nor does a result from a
+step's process: `_runtime/core/pools/session.py` ignores it if the function was told to stop, and otherwise it is kept.
 """
 
 from __future__ import annotations
@@ -39,16 +38,22 @@ class FunctionExit(Enum):
 class TryObservation(NamedTuple):
     """What had happened to a try at one moment. The defaults describe a try that nothing has disturbed.
 
+    The last two fields say what has reached the function. The others say what has happened to the step, its run or its
+    worker. An *undo* is a step that compensates in a saga.
+
     Attributes:
-        is_cancelled: the run's code has received its cancel since the try began. Never true of a saga's undo.
-        is_cleanup: the run's code had received its cancel before the try began. Never true of a saga's undo.
+        is_cancelled: the workflow's code has received the run's cancel since the try began. Never true of an undo.
+        is_cleanup: the workflow's code had received the run's cancel before the try began. Never true of an undo.
         is_claim_over: the run has ended or left this worker.
-        is_stopped: the run has told the step to stop, ahead of the run's timeout or cancel.
-        is_withdrawn: hosted code no longer waits for the step, or the step is an undo whose time is up.
+        is_stopped: the run is about to time out or be cancelled, and has stopped its steps first. The code has not
+            received that timeout or cancel yet.
+        is_withdrawn: `Branch.withdraw_step` was called, because the code in a `ctx.host` no longer waits for the step,
+            or because the step is an undo whose time is up. Losing a `ctx.first` does not set this by itself.
         has_timed_out: the step's own timeout or idle timeout has expired.
         is_worker_stopping: the worker shuts down, and the same signal may have ended the step's subprocesses.
-        has_seen_stop: the function has found `current_step().cancelled` set.
-        has_pending_cancel: the branch's asyncio task was cancelled, and `Branch.uncancel` has not taken that back.
+        has_seen_stop: the function has found the stop signal set, for whichever reason.
+        has_pending_cancel: asyncio still counts a cancel of the branch's task (`Task.cancelling`). If the function has
+            returned all the same, it has caught the `CancelledError`.
     """
 
     is_cancelled: bool = False
@@ -81,7 +86,7 @@ class Ending(Enum):
 
     # The try raised, and counts as a failure of the step.
     FAILED = auto()
-    CUT_OFF_ALONE = auto()  # by its timeout, a crash or a withdrawal, while its run continues on this worker
+    CUT_OFF_ALONE = auto()  # by its own timeout, a crash or a withdrawal, and not together with its run
 
     # The try raised because of its run or its worker, and does not count.
     RUN_CANCELLED = auto()
@@ -114,16 +119,23 @@ def ending_of(exit: FunctionExit, observed: TryObservation) -> Ending:
 
 
 def _ending_of_result(observed: TryObservation) -> Ending:
+    """Return whether a result is kept. It is discarded only if it is unwanted and the function knew that."""
     if not observed.is_unwanted:
         # Also if the function has caught its own timeout and chosen this result, or has set its own stop signal.
         # `Try._accept` relies on this rule to skip the observation for an undisturbed try.
         return Ending.FINISHED
+    # A withdrawal always cancels the task, so a function that returns after a withdrawal has caught that cancel.
     has_caught_cancel = observed.is_withdrawn or observed.has_pending_cancel
     return Ending.DISCARDED if observed.has_seen_stop or has_caught_cancel else Ending.FINISHED
 
 
 def _ending_of_error(exit: FunctionExit, observed: TryObservation) -> Ending:
-    """Return the ending of a try that raised. Several causes can apply at once, and the first wins."""
+    """Return the ending of a try that raised. Several causes can apply at once, and the first wins.
+
+    What happened to the run or the worker comes first, because it may have caused the error, which must then not count
+    against the step. `is_cleanup` is not tested: a cleanup step fails and is retried like any other step.
+    `test_ending.py` pins this order, and that of `cancel_cause_of`.
+    """
     if observed.is_cancelled:
         return Ending.RUN_CANCELLED
     if observed.is_claim_over:
@@ -139,7 +151,11 @@ def _ending_of_error(exit: FunctionExit, observed: TryObservation) -> Ending:
 
 
 def cancel_cause_of(observed: TryObservation) -> CancelCause:
-    """Return why the wait for a step's function was cancelled. Several causes can apply at once, and the first wins."""
+    """Return why the wait for a step's function was cancelled. Several causes can apply at once, and the first wins.
+
+    This only chooses the exception that the try raises, and `ending_of` then judges that exception. For example, a try
+    that has timed out in a run that was then cancelled raises its timeout, but ends as `RUN_CANCELLED`.
+    """
     if observed.is_claim_over:
         return CancelCause.CLAIM_OVER
     if observed.has_timed_out:

@@ -2,12 +2,15 @@
 
 `execute_step` gets a step's outcome in the first of three ways that applies. It *replays* the outcome if the journal
 has one at the step's position. It *reuses* the outcome of the same call from an earlier attempt of the run
-(`reuse.py`). Or it *executes* the step in one or more *tries*, each of which is one call of the function
-(`step_try.py`). The workflow must not be able to tell these apart, so results and errors are always rebuilt from what
-is stored.
+(`reuse.py`). Or it *executes* the step in one or more *tries*, each of which is one call of the function. The workflow
+must not be able to tell these apart, so results and errors are always rebuilt from what is stored.
 
-A *branch* is one thread of execution in the workflow, such as a coroutine in `ctx.gather`. `Unwind` is the signal that
-removes a run from this worker's memory.
+Each round of `execute_tries` waits until a try may begin (`start.py`), executes it (`step_try.py`), and records the
+result. After an error, it acts on the try's `Ending` (`ending.py`), and waits for a retry (`retries.py`) or records the
+failure (`failures.py`).
+
+`slots` belong to the worker's pool of threads or processes, and `limited_tries` handles the step's own limit
+(`limit.py`). `Unwind` is the signal that removes a run from this worker's memory.
 """
 
 from __future__ import annotations
@@ -107,7 +110,7 @@ def _describe(
         return StepCall(attempt, branch, definition, Arguments(args, kwargs))
     inner, all_args, all_kwargs = unwrap_partial(fn, args, kwargs)
     call = StepCall(attempt, branch, step_definition(inner), Arguments(all_args, all_kwargs))
-    # Release 0.1 ignored the bound values. If the journal has a call in that form, match it in that form.
+    # Old releases only: 0.1 ignored the bound values. If the journal has a call in that form, match it in that form.
     legacy_definition = first_release.partial_step(
         attempt.history, call.position, fn, lambda: Arguments(args, kwargs).old_digests.early_0_1
     )
@@ -129,6 +132,7 @@ def _claim_record(call: StepCall) -> Recorded | None:
     recorded = check_recorded(attempt, call.position, call)
     if recorded is None:
         return None
+    # In a retry, let the matcher notice if hosted code has left the path of the earlier attempt.
     if history.reusable.by_id:
         attempt.matcher.note_divergence(call.position)
     # A record that was copied from another run has no code version.
@@ -197,6 +201,7 @@ async def execute_tries(call: StepCall, failures: int) -> Any:
         else:
             budget_error = None if begins_at_once(call, slots) else await wait_to_begin(call, slots)
         if budget_error is not None:
+            # `_fail` always raises, here and below.
             await _fail(call, record_of_failure(call, budget_error, failures), attempt.worker.clock.now())
         step_try = Try(call, slots, failures + 1)
         try:
@@ -214,6 +219,7 @@ async def execute_tries(call: StepCall, failures: int) -> Any:
         else:
             outcome = call.result_entry(data, step_try.started_at)
             if step_try.is_cancelled:
+                # The code received the run's cancel during the try, so it does not get the result. This always raises.
                 await _end_cancelled(call, outcome)
             # In a `ctx.first`, outcomes that happened earlier must enter the journal first.
             if call.branch.group is not None:
@@ -226,6 +232,7 @@ async def execute_tries(call: StepCall, failures: int) -> Any:
         # receives has no `__context__`, as on replay.
         if isinstance(retry_or_failure, _FinalFailure):
             await _fail(call, retry_or_failure.info, step_try.started_at, retry_or_failure.redacted_error)
+        # None means that the try does not count, so the loop continues without a delay.
         if retry_or_failure is not None:
             failures += 1
             await wait_for_retry(call, retry_or_failure)
@@ -244,6 +251,7 @@ async def _limited_tries_for(call: StepCall, failures: int) -> LimitedTries | No
         return LimitedTries(call, limit)
     except WorkflowDefinitionError as error:
         info = {**record_of_failure(call, error, failures), "traceback": traceback_of(error)}
+    # Wait until the replay has caught up. Only a record follows, and no effect, so no commit is awaited.
     await attempt.pass_boundary(call.branch, durable=False)
     leave_earlier_queue(call)
     await _fail(call, info, attempt.worker.clock.now())
@@ -303,6 +311,7 @@ async def _handle_failed_try(
         case _:
             pass  # a failure of the step itself
     is_cut_off = ending is Ending.CUT_OFF_ALONE
+    # The step has raised ``RetryLater(pause_limit=True)``, but has no limit to pause.
     if pause_ms_of(error) is not None and call.definition.options.limit is None:
         error = missing_limit_error(call, error)
     trace = _traceback_of_try(call, error, failures)
@@ -319,6 +328,7 @@ async def _prepare(call: StepCall) -> Slots | None:
         The slots of the thread pool or process pool in which the function runs; None if it runs on the event loop.
     """
     attempt = call.attempt
+    # A test may replace the step with a stand-in.
     if attempt.intercept is not None:
         call.redefine(attempt.intercept(call.definition))
     if call.definition.options.transaction is not None:
@@ -344,6 +354,7 @@ def _leave_to_next_worker(attempt: Attempt) -> None:
         attempt.barrier.hold("shutdown")
         return
     attempt.write_buffer.transact(attempt.claim.hand_over)  # the next worker executes the step again
+    # None: no further command is needed, because `hand_over` has released the run.
     attempt.eviction.leave(None)
     raise Unwind from None
 
@@ -356,6 +367,7 @@ def _traceback_of_try(call: StepCall, error: Exception, failures: int) -> str | 
     # the same exception object was raised before.
     error._is_last = False
     trace = traceback_of(error)
+    # `retry.attempts` counts the retries, without the first try. `schedule_retry` has the same test.
     retry = call.definition.options.retry
     error._is_last = retry is None or failures > retry.attempts
     return trace
@@ -378,9 +390,11 @@ async def _end_cancelled(call: StepCall, outcome: c.Entry) -> NoReturn:
         CancelledError: always.
     """
     call.attempt.write_buffer.record_late(outcome)
-    # A cancel that is still pending has reached the step, so `Try` must not take back one that the function caught.
+    # If the task still has a cancel to take back, the function has caught it. This relies on `Try` leaving such a
+    # cancel pending; see `step_try.py`.
     has_caught_cancel = call.branch.uncancel()
     if not has_caught_cancel and "spreading" in call.attempt.barrier.holds:
-        # The cancel is still spreading through the tasks of a `ctx.host`, which must not receive it twice.
+        # The cancel is still spreading through the tasks of a `ctx.host`, which must not receive it twice. Wait at the
+        # start barrier meanwhile.
         await call.attempt.scheduler.wait_on(call.branch, call.attempt.barrier.enqueue())
     raise asyncio.CancelledError(call.attempt.claim.state.cancel_reason or "cancelled")

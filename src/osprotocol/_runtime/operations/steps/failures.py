@@ -1,13 +1,17 @@
 """Converts between the error with which a step fails for good and the JSON record of that failure.
 
 `record_of_failure` writes the record, and `exception_from_record` builds the exception that the workflow receives from
-it. The first pass uses both, so the workflow gets the same exception as on replay. That is a `StepFailedError`, unless
-the step has timed out, has exceeded its budget, declares the error's class with ``raises=``, or has a codec that stores
-the error.
+it. `execute.py` uses both even for a step that has just failed, so the workflow gets the same exception as on replay.
+That is a `StepFailedError`, unless the step has timed out, has exceeded its budget, *declares* the error's class with
+``raises=``, or has a codec that stores the error.
 
-Some keys of the record need a word: ``terminal`` rules out an automatic retry of the run, ``raises`` has the names of
-the error's class and of the declared class that it matches, ``own`` has what the step's codec returned for the error,
-and `SHARED_KEY` has the step's changes to objects that it shares with an agent.
+The record is called `info`. Besides the error's ``type``, ``message`` and ``traceback``, its main fields are:
+
+- ``attempts``: the number of tries, despite the stored name.
+- ``terminal``: true if the run must not be retried automatically.
+- ``raises``: for a declared error, the names of its class and of the declared class that it matches.
+- ``own``: what the step's codec returned for the error.
+- `SHARED_KEY`: the step's changes to objects that it shares with an agent (`sharing_codec.py`).
 """
 
 from __future__ import annotations
@@ -54,6 +58,7 @@ def record_of_failure(call: StepCall, error: Exception, tries: int) -> dict[str,
     info = _basic_fields(call, error, tries)
     if isinstance(error, Withdrawn):
         return info  # no code waits for this failure; `ctx.host` recognizes it by the name of its class
+    # For people: an excerpt of the arguments, and the item of a `ctx.map` that the step was working on.
     info |= call.excerpt(tries) | item_fields(item_of_step(call))
     # A budget error comes from the engine and not from the function, so the step's codec does not apply.
     codec = None if isinstance(error, BudgetExceededError) else call.definition.options.codec
@@ -112,13 +117,16 @@ def exception_from_record(
     # In order of priority, the exception is what the codec loads, the declared class, a timeout, or `StepFailedError`.
     failure: Exception | None = None
     options = call.definition.options
+    # An inherited failure names the run in which it happened.
     run_id = info.get(FAILED_RUN_FIELD, call.attempt.claim.id)
-    # The record decides, and not the age of the run, because a new child run may have inherited an old record.
+    # Old releases only: the first release stored failures in another form. The record decides, and not the age of the
+    # run, because a new child run may have inherited an old record.
     is_from_first_release = first_release.is_failure_record(info)
     if is_from_first_release:
         failure = first_release.declared_error(options.raises, info)
     elif "raises" in info:
         rebuild = partial(declared_error, (*options.raises, BudgetExceededError))
+        # `load_or_stop` returns ``rebuild(info)``, and stops the run with a mismatch if the record no longer fits.
         failure = load_or_stop(call.attempt, call.position, f"error of step {call.name}", rebuild, info)
     if SHARED_KEY in info and isinstance(options.codec, SharingCodec):
         load_or_stop(call.attempt, call.position, f"change by step {call.name}", options.codec.replay, info[SHARED_KEY])
@@ -133,8 +141,10 @@ def exception_from_record(
             first_release.restore_error_text(failure)
     cause = RecordedTraceback(info["traceback"]) if info.get("traceback") else None
     if cause is not None:
+        # If this error fails the run, `redacted_errors.py` looks up here what the step itself has raised.
         failed_steps[cause] = FailedStep(call.name, info["type"], info["message"], redacted_error)
     BaseException.__setattr__(failure, "__cause__", cause)  # this works for a frozen dataclass too
+    # Remember the delay that a `RetryLater` has asked for, in case the whole run is retried.
     call.attempt.local(RequestedDelays).note(call.position, info)
     # If the exception ends the attempt, these say which step has caused that, and whether the run may be retried.
     vars(failure).update(__osp_position__=call.position, __osp_terminal__=bool(info.get("terminal")))
@@ -175,6 +185,7 @@ def declared_error(declared: tuple[type[Exception], ...], info: dict[str, Any]) 
     If the exception's exact class is unknown or cannot be instantiated, the declared base class is used.
     """
     exact_class, base_class = (subclass_named(name, *declared) for name in info["raises"])
+    # Old releases only: today's `dump_exception` always writes "fields".
     if "fields" not in info:
         return _rebuild_late_0_1_error(exact_class or base_class, base_class, info)
     error = None if exact_class is None else load_exception(exact_class, info)
@@ -184,7 +195,7 @@ def declared_error(declared: tuple[type[Exception], ...], info: dict[str, Any]) 
 
 
 def _rebuild_late_0_1_error(error_class: Any, base_class: Any, info: dict[str, Any]) -> Exception | None:
-    """Rebuild an exception from a record of late release 0.1 (62416b8), exactly as that release did.
+    """Old releases only: rebuild an exception from a record of late 0.1 (62416b8), exactly as that release did.
 
     The workflow may have passed the exception's text to a step, so the text must not change. If `error_class` cannot be
     instantiated or printed that way, use a class that has the recorded message. Return None if no class works.

@@ -90,10 +90,12 @@ class LimitedTries:
     def __init__(self, call: StepCall, limit: Limit) -> None:
         assert limit.name is not None, "the step's definition has named it"
         queue_name = step_queue_name(limit.name, key_for(call, limit))
+        # `runs` is how many tries may execute at once, and `starts` how many may begin in `per_ms`.
         quota = Quota(limit.runs, limit.starts, limit.per_ms)
         self._call, self._attempt = call, call.attempt
         self._request = LimitedCall(call.position, call.name, limit.name, queue_name, quota)
         self._waiting_steps = call.attempt.local(_WaitingSteps)
+        # The class `Slots` serves as a semaphore for tickets here. These are not slots of the limit.
         self._tickets = self._waiting_steps.tickets_by_queue[queue_name]
         self._slot: StepSlot | None = None
         self._process: LoadedProcess | None = None
@@ -143,6 +145,7 @@ class LimitedTries:
         self._slot = attempt.worker.step_limits.ask(
             attempt.write_buffer, self._request, partial(attempt.scheduler.resolve, answer)
         )
+        # The answer comes after a commit. `is_busy` keeps the run from being parked meanwhile.
         is_granted = await attempt.scheduler.wait_on(branch, answer, is_busy=True)
         if not is_granted:
             self._slot = None
@@ -154,6 +157,7 @@ class LimitedTries:
         return not attempt.barrier.is_blocked(branch)
 
     async def _take_process(self) -> None:
+        """Reserve a process for the try and let it load the step, before a start under the rate limit is used up."""
         from osprotocol._runtime.operations.steps.loaded_process import LoadedProcess  # most workers never need it
 
         self._process = LoadedProcess(self._call)
@@ -172,6 +176,7 @@ class LimitedTries:
         # to end. Tell it that the step is suspended; see `hosting/parallel_calls.py`.
         if branch.group is not None:
             wake_held_errors(attempt)
+        # The wait counts neither against the time for a cleanup after a cancel, nor against an undo's time limit.
         with attempt.cancellation.waiting_for_limit(branch), self._call.time_limit_stopped():
             if self._awaited is _Awaited.TICKET:
                 await self._tickets.wait(attempt.scheduler, branch, is_busy=False)
@@ -184,12 +189,16 @@ class LimitedTries:
         if attempt.barrier.is_blocked(branch):
             self._release_ticket()
             if self._may_be_queued:
+                # Pass on the capacity that the store has reserved for this step. The step stays in the queue.
                 attempt.worker.step_limits.step_aside(attempt.write_buffer, self._call.position)
 
     async def _wait_until_woken(self, until: int | None) -> None:
+        """Suspend the branch until `_wake` is called, or until the instant `until` if that is not None."""
         attempt, branch = self._attempt, self._call.branch
         wait = self._wait = Wait()
         if until is not None:
+            # Pause time beyond the present `paused_us` postpones the timer. The number of the next event only orders
+            # the timer among outcomes of the same instant.
             attempt.outcome_queue.add_timer(
                 until, attempt.claim.state.paused_us, attempt.claim.last_seen_event + 1, branch, wait
             )
@@ -206,6 +215,7 @@ class LimitedTries:
         if self._awaited is _Awaited.WAKEUP:
             self._awaited = _Awaited.NOTHING
         if wait is not None:
+            # Resume the branch after the outcomes that happened earlier. Without an `entry`, nothing is journaled.
             moment = Moment(attempt.worker.clock.now(), attempt.claim.last_seen_event)
             attempt.outcome_queue.add(moment, self._call.branch, wait, entry=None, value=None)
 

@@ -45,7 +45,9 @@ async def execute_in_process(
     attempt, branch, codec = call.attempt, call.branch, call.definition.result
     payload, modules = dump_call(call.definition, args, kwargs)
     while True:
+        # A session is one process of the pool, with the state of its current call.
         session = attempt.worker.processes.take(branch)
+        # A process that has been used before comes from the pool's idle ones. Any other has only just been started.
         was_idle = session.is_used
         try:
             reply = await session.call(step, payload, modules, on_begin)
@@ -66,6 +68,7 @@ async def execute_in_process(
     kind, _, details = reply
     if kind == "raised":
         raise unpack_error(details[0])
+    # The losses are the parts of the result that storing it has dropped or changed.
     data, losses = details
     if losses:
         report_losses(attempt, codec.what, losses)
@@ -74,14 +77,17 @@ async def execute_in_process(
 
 async def _crash_error(call: StepCall, process_exit: ProcessExit, has_begun: bool) -> StepCrashedError:
     """Return the error for a step whose process has died, with the user's frames from its crash report, if any."""
-    # A negative code is the number of a signal. If the worker gets the same signal, the try will not count.
+    # A negative code is the number of a signal. A deploy may signal the process before the worker, so wait briefly. If
+    # the worker begins to stop too, the try does not count as a failure, and the step is executed again.
     if -process_exit.code in STOP_SIGNALS:
         await wait_for_stop_notice(call.attempt)
     reason = _describe_exit(process_exit.code)
     if not has_begun:
         reason += " before the function began"
     error = StepCrashedError(call.attempt.claim.id, call.name, reason)
+    # Each line has the form ``File "path", line 3 in name``. "<string>" is the process's own boot code.
     frames = [line for line in process_exit.fault.splitlines() if is_user_code(line.strip().removeprefix('File "'))]
+    # `traceback_of` shows this attribute in place of the error's own traceback.
     vars(error)[REMOTE_TRACEBACK] = "\n".join(line for line in frames if '"<string>"' not in line) or None
     return error
 

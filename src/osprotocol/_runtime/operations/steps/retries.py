@@ -107,6 +107,7 @@ async def _delay_us_after(attempt: Attempt, retry: Retry, error: Exception, fail
     if retry.should_retry is not None and not await call_back("should_retry", retry.should_retry, error):
         return None
     # A run that release 0.1 started keeps that release's formula for the backoff.
+    # For any other run, this returns today's formula. The random `fraction` is for the jitter.
     compute_backoff_us = first_release.step_backoff_of(attempt.claim.state)
     min_delay_us: int = vars(error).get(MIN_DELAY_ATTRIBUTE, 0)
     return max(compute_backoff_us(retry, failures, attempt.worker.ids.fraction()), min_delay_us)
@@ -139,6 +140,7 @@ async def finish_retry_delay(call: StepCall, retrying: Event) -> None:
     """Wait for the rest of the delay that an earlier pass has recorded in the event `retrying`."""
     data = decode(retrying.value)
     with _showing_failure(call, retrying.at, data):
+        # Wait until the replay has caught up. No effect follows yet, so no commit is awaited.
         await call.attempt.pass_boundary(call.branch, durable=False)
         await _delay(call, data["until"], data["paused"], retrying.number)
 
@@ -146,6 +148,7 @@ async def finish_retry_delay(call: StepCall, retrying: Event) -> None:
 def _log_failed_try(call: StepCall, error: Exception, try_number: int, trace: str | None) -> None:
     step_ref = call.name, call.position
     item = item_of_step(call)
+    # `execute.py` has set `_is_last` if the step has run out of retries.
     if isinstance(error, RetryLater) and not error._is_last:
         call.attempt.claim.log("info", with_items(f"step {call.name} {error} (try {try_number})", item), step_ref)
     else:
@@ -197,7 +200,9 @@ async def _delay(call: StepCall, until: int, paused_us: int, event: int) -> None
     if call.branch.race is None and until + paused_since_us <= attempt.worker.clock.now():
         return
     wait = Wait()
+    # `is_retry` lets a person skip the delay.
     attempt.outcome_queue.add_timer(until, paused_us, event, call.branch, wait, is_retry=True)
+    # In the cleanup after a cancel, the delay does not count against the time for that cleanup.
     if attempt.cancellation.is_cleaning_up:
         attempt.cancellation.clock.exclude_retry_delay(wait.due_at)
     # In hosted code, whose operations each have a group, the error of an agent's tool may be waiting for this step to

@@ -1,12 +1,18 @@
 """Finds out what earlier passes and attempts mean for a step that has no outcome at its position.
 
-The step may have begun at this position before a crash or parking, and then it continues with its retries. Or a retry
-of the run may have taken another path, so that the outcome of the same call is recorded at another position and can be
-reused. Repeating an effect and skipping one are both harmful, so a person is asked if it is uncertain whether two calls
-are the same, or whether an at-most-once step has had its effect.
+`execute.py` calls `reuse_earlier_work` before it executes a step. The cases are:
 
-`History.reusable` has the records that lost their position in a retry, and `History.undone` the steps that the retry is
-meant to execute again.
+- The step has begun at this position, before a crash or parking. It continues with its retries (`_resume`).
+- A retry of the run has taken another path, and has the record of the same call from another position
+  (`_find_elsewhere`). A finished record is reused, and an unfinished one continues as in the first case.
+- It is uncertain whether two calls are the same, or whether an at-most-once step has had its effect. Repeating an
+  effect and skipping one are both harmful, so a person is asked.
+- Otherwise, the step is new.
+
+Two pools have the records that lost their position in a retry: `History.reusable` those that a call may reuse, and
+`History.undone` the steps that are meant to be executed again. The latter has nothing to do with a saga's undos.
+
+Each ``pass_boundary(durable=False)`` here waits until the replay has caught up, but not for a commit.
 """
 
 from __future__ import annotations
@@ -65,9 +71,11 @@ async def reuse_earlier_work(call: StepCall, begun: Recorded | None) -> EarlierW
         case None:
             call.assign_key_and_title(None)
             warn_before_repeating(call)
+            # `discarded`: a retry has begun a rolled-back saga again, in which this step may have run.
             if call.attempt.history.markers.discarded and call.definition.options.at_most_once:
                 return await _ask_if_undone(call)
             return _NO_WORK
+        # A record that may or may not be of this call.
         case Match() as uncertain:
             call.assign_key_and_title(None)
             request = uncertain_call_request(uncertain, call.position, call.name)
@@ -103,6 +111,7 @@ async def _find_elsewhere(call: StepCall) -> Recorded | Match | None:
         await attempt.pass_boundary(call.branch, durable=False)
         candidate = matcher.find_reusable(call)
         if candidate is None:
+            # Let the matcher notice if hosted code has left the path of the earlier attempt.
             matcher.note_divergence(call.position)
         elif candidate.verdict is not MatchResult.SAME:
             return candidate
@@ -123,6 +132,7 @@ def _warn_of_hosted_cleanup(call: StepCall, failed: Recorded) -> None:
 
     The handler's steps in the earlier attempt may have undone work that the retry keeps.
     """
+    # Only a step that hosted code calls has a calling task. `is_guarded` is about an error handler around that call.
     task = call.branch.calling_task
     is_guarded = task is not None and is_before_handler(application_frames(task))
     if is_guarded and (cleanups := cleanups_in_host(call.attempt.history, failed)):
@@ -133,7 +143,7 @@ async def _resume(call: StepCall, unfinished: Recorded) -> Event | c.Entry | Non
     """Continue a step that had begun. Return the outcome that a person chose, or None if it must be executed."""
     begun = unfinished.begun
     if begun is None or begun.type in (POSTPONED, STEPS_RUNNING):
-        return None  # the step never ran, or it is allowed to run twice
+        return None  # a postponed step never ran, and a step recorded only as running may run twice
     if begun.type == "step.retrying":
         await finish_retry_delay(call, begun)
         return None
@@ -158,7 +168,7 @@ async def _ask_what_happened(call: StepCall, begun: Event) -> Event | c.Entry | 
         # The step is from an earlier attempt, so its position has only the request.
         begun = record_at_position.start_record
     choice = await _request(call, prompt, payload).ask(is_opened=begun.type == "request.opened")
-    # Readers of the run's stream must drop whatever the interrupted try has sent.
+    # Readers of the run's stream must drop whatever the interrupted try has sent. 1 is the number of the try.
     attempt.worker.running.parts.discard(StepParts(attempt.journal, call.name, position, 1))
     return await _record_choice(call, choice)
 
@@ -172,6 +182,7 @@ async def _ask_if_undone(call: StepCall) -> EarlierWork:
 async def _ask_if_same_call(call: StepCall, request: AttentionRequest) -> Event | c.Entry | None:
     """Ask a person whether a step repeats an earlier call. Return the outcome they choose; None to execute the step."""
     await call.attempt.pass_boundary(call.branch, durable=False)
+    # With a start and no outcome, the step is in doubt, so a later pass finds the request through `_resume`.
     call.attempt.journal.record(start_entry(call))
     choice = await _request(call, *request).ask(is_opened=False)
     return await _record_choice(call, choice)

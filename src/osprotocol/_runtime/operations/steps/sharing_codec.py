@@ -63,6 +63,7 @@ class SharingCodec(StepCodec[Any]):
 
     def __init__(self, attempt: Attempt, name: str, roots: Mapping[str, Any], inner: StepCodec[Any] | None) -> None:
         self._attempt, self._name, self._inner = attempt, name, inner
+        # An atom, such as a number or a string, cannot change.
         self._root_by_name = {name: root for name, root in roots.items() if kind_of(root) != "atom"}
         self._state_by_name: dict[str, SharedState] = {}
         self._position: str | None = None
@@ -75,6 +76,7 @@ class SharingCodec(StepCodec[Any]):
         step = running.get()
         assert isinstance(step, RunningStep)
         self._position = step.position
+        # Wrap the function once for each object, even if an object has several names.
         for state in dict.fromkeys(self._state_by_name.values()):
             body = partial(state.watch, step.position, body)
         try:
@@ -95,6 +97,7 @@ class SharingCodec(StepCodec[Any]):
         """
         hosted, states = hosting.get(), self._state_by_name.values()
         # Alternate between waiting for the earlier outcomes and settling, until settling brings no further outcome.
+        # `hosted` is None outside a `ctx.host`, and an object `is_contended` if other steps use it too.
         is_settled = False
         while hosted is not None and any(state.is_contended for state in states):
             earlier_deliveries = [
@@ -112,9 +115,10 @@ class SharingCodec(StepCodec[Any]):
     async def run_call(self, call: Callable[[], Awaitable[Any]]) -> Any:
         """Make the call, and return its outcome once the shared objects are as they were when the step ended."""
         states_by_id = self._attempt.local(_SharedStates)
-        for name, root in self._root_by_name.items():
-            state = states_by_id.get(id(root)) or self._new_state(name, root)
-            self._state_by_name[name] = states_by_id[id(root)] = state
+        for object_name, root in self._root_by_name.items():
+            state = states_by_id.get(id(root)) or self._new_state(object_name, root)
+            self._state_by_name[object_name] = states_by_id[id(root)] = state
+            # `enter` and `leave` count the calls that are using the object.
             state.enter()
         try:
             return await call()
@@ -125,10 +129,10 @@ class SharingCodec(StepCodec[Any]):
             try:
                 await self._catch_up()
             finally:
-                for name, state in self._state_by_name.items():
+                for object_name, state in self._state_by_name.items():
                     state.leave(self._position)
                     if not state.is_needed:
-                        del states_by_id[id(self._root_by_name[name])]
+                        del states_by_id[id(self._root_by_name[object_name])]
 
     def _new_state(self, name: str, root: Any) -> SharedState:
         claim, scope, fail = self._attempt.claim, self._attempt.caller.scope, self._attempt.diagnostics.record
@@ -146,12 +150,14 @@ class SharingCodec(StepCodec[Any]):
         """Apply the replayed changes of this step, after all changes that were recorded before them."""
         hosted = hosting.get()
         for state, action, settles in self._replayed:
-            # The changes include those of hooks that ran after the earlier steps had ended.
+            # With `settles`, the changes include those of hooks that ran after the earlier steps had ended. So keep
+            # settling until this action was first in the queue for one whole round, or another call has applied it.
             while settles and hosted is not None and action in state.pending_replays:
                 is_next = state.pending_replays[0] is action
                 await hosted.settle()
                 if is_next:
                     break
+            # This applies the queued changes up to and including this action.
             state.catch_up(action)
 
     def changes(self) -> dict[str, Any] | None:
@@ -162,10 +168,10 @@ class SharingCodec(StepCodec[Any]):
         """
         if self._position is None:
             return None  # no try has begun
-        for name, state in self._state_by_name.items():
+        for object_name, state in self._state_by_name.items():
             if (record := state.record(self._position, self._name)) is not None:
-                self._changes_by_name[name] = record
-                # Release 0.2.0 ignored changes of this kind, so its workers must not execute the run.
+                self._changes_by_name[object_name] = record
+                # Old releases only: 0.2.0 ignored changes of this kind, so its workers must not execute the run.
                 if state.needs_newer_format:
                     self._attempt.write_buffer.require_format(STABLE_REPLAY)
         return {"step": self._position, "objects": self._changes_by_name} if self._changes_by_name else None
@@ -180,16 +186,17 @@ class SharingCodec(StepCodec[Any]):
         """
         if self._position is not None:
             return
-        for name, changes in record["objects"].items():
-            if name not in self._state_by_name:
-                raise LookupError(f"the step changed {name}, which it no longer gets")
-            state = self._state_by_name[name]
+        for object_name, changes in record["objects"].items():
+            if object_name not in self._state_by_name:
+                raise LookupError(f"the step changed {object_name}, which it no longer gets")
+            state = self._state_by_name[object_name]
             action = partial(self._apply, state, record["step"], changes)
             state.pending_replays.append(action)
             self._replayed.append(_ReplayedChanges(state, action, settles="settles" in changes))
 
     def _apply(self, state: SharedState, position: str, changes: dict[str, Any]) -> None:
         try:
+            # `displaced`: after a retry or an edit, some step has lost its position.
             apply = partial(state.apply, has_displaced_steps=bool(self._attempt.history.displaced))
             load_or_stop(self._attempt, position, f"change by step {self._name}", apply, changes)
         except Unwind:

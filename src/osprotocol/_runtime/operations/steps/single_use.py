@@ -2,12 +2,16 @@
 
 A step gets copies of the data in its arguments, but iterators, streams, live objects and closures cannot be copied. A
 replay skips the step, so it neither advances those iterators nor changes those objects, and later code would see
-something else than on the first pass. This module has three checks for that. `register_iterators` catches a second step
-that gets the same iterator. `Bookmarks` rewinds iterators between the tries of one step. `OriginalsSnapshot` warns of
-changed objects.
+something else than on the first pass. `StepCall` in `call.py` uses three independent checks for that:
 
-An `Identity` describes what one call receives. Its *scope* is what exists outside the run, such as module-level
-variables, which a replay is not expected to restore.
+- `register_iterators` catches a second step that gets the same iterator. `note_replayed` tells it of replayed steps.
+- `Bookmarks` rewinds iterators between the tries of one step.
+- `OriginalsSnapshot`, taken before the first try, warns of changed objects after the last.
+
+An `Identity` (`_runtime/calls/identity.py`) describes what one call receives: its `arguments`, and the `captured_state`
+that it gets without a copy, as through its closure. Its `scope` is what exists outside the run, such as module-level
+variables, which a replay is not expected to restore. `scope.name_of` finds an object that is such a variable or
+directly in one; `scope.reaches` and `identity.is_shared` also find objects deeper inside.
 """
 
 from __future__ import annotations
@@ -127,13 +131,20 @@ class OriginalsSnapshot:
 
     @unobserved
     def __init__(self, identity: Identity) -> None:
+        # `watched` has pairs of plain data and its content as JSON. `objects` has live objects, which are not compared
+        # if the search for them stopped early (`is_cut`).
         self._scope, self._watched = identity.scope, identity.captured_state.watched
         self._objects = [] if identity.captured_state.is_cut else identity.captured_state.objects
         self._before = self._snapshot()
 
     def _snapshot(self) -> Snapshot:
+        """Return the present state of the live objects. Each filter counts parts, so each use gets a new one."""
         return Snapshot(
-            "", self._objects, partial(self._extent_of, {}, self._new_skip_filter()), self._new_skip_filter()
+            # The snapshot needs no name. The empty dict is a cache for the calls of `_extent_of`.
+            "",
+            self._objects,
+            partial(self._extent_of, {}, self._new_skip_filter()),
+            self._new_skip_filter(),
         )
 
     def _new_skip_filter(self) -> Callable[[Any], bool]:
@@ -179,7 +190,8 @@ class OriginalsSnapshot:
         hosted = hosting.get()
         if hosted is not None and hosted.numbering.root.created_task_ids:
             return
-        # Each change is a list of the containers on the way to it, from the outermost.
+        # Each change is a list of the containers on the way to it, from the outermost. Below, `lineage[1:]` leaves out
+        # the snapshot's root, which is only the list `_objects`.
         changed = [[value] for value, before in self._watched if has_changed(value, before)]
         # A client that renews its credentials has not changed in a way that matters.
         differences = without_renewals(
@@ -198,7 +210,11 @@ class OriginalsSnapshot:
                 attempt.claim.warn_once(text)
 
     def _matters(self, difference: Change) -> bool:
-        """Return whether a replay would miss a change. It recreates a filled `cached_property` or a connection."""
+        """Return whether a replay would miss a change.
+
+        A change of a container's items always matters. A changed attribute does not if it is a `cached_property`, or
+        holds more than data, as a connection does, because the object creates these again when it needs them.
+        """
         cls = type(difference.node.holder)
         return difference.part == "items" or any(
             not isinstance(getattr(cls, name, None), cached_property)
@@ -209,6 +225,7 @@ class OriginalsSnapshot:
 
 def _iterators_in_arguments(identity: Identity) -> list[Any]:
     """Return the single-use iterators in a call's arguments, without those in its closure or its object."""
+    # `content` is None if all arguments are scalars. `live` lists the objects in them that are not data.
     content = identity.arguments.content
     return [] if content is None else [live for _, live in content.live if is_single_use(live)]
 

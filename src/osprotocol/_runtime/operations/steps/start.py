@@ -1,13 +1,16 @@
 """Waits until a try of a step may begin.
 
 In order, a try waits until earlier records are durable and nothing holds the run, until the run has budget, for a slot
-in the thread pool or process pool, and for a slot under the step's own limit. Things can change during each wait, so a
-try that cannot continue releases what it has taken and starts over. `execute.py` calls `begins_at_once` as a shortcut,
-and otherwise `wait_to_begin`.
+in the thread pool or process pool (`slots`), and for a slot under the step's own limit (`limited`; see `limit.py`).
+Things can change during each wait, so a try that cannot continue releases what it has taken and starts over.
+`execute.py` calls `begins_at_once` as a shortcut, and otherwise `wait_to_begin`.
 
-Two cases need a commit just before the function is called. An at-most-once step records ``step.started``, so that a
-crash leads to a question instead of a second execution. And a run with an *expiry* is cancelled unless its first step
-begins in time, so if that step has to wait, the marker `FirstStep` lets the next worker know whether it has begun.
+Two cases need a commit just before the function is called (`_commit_start`):
+
+- An at-most-once step records ``step.started``, so that a crash leads to a question instead of a second execution. If
+  the try does not begin after all, the start is *withdrawn*: another record says that the step has had no effect.
+- A run with an *expiry* is cancelled unless its first step begins in time. If that step may have to wait, the marker
+  `FirstStep` is set to `WAITS` and later to `BEGUN`, so that the next worker knows whether the run can still expire.
 """
 
 from __future__ import annotations
@@ -42,6 +45,8 @@ def withdraw_start(call: StepCall) -> None:
     """Record that an at-most-once step was stopped before its function was called, so that a retry asks nobody."""
     if call.definition.options.at_most_once and not call.attempt.claim.is_over:
         call.mark_unstarted()
+        # `withdraw_starts` only acts on a start that `set_starting` has noted, and `_commit_start` has cleared that
+        # note.
         call.attempt.write_buffer.set_starting(call.branch, start_entry(call))
         call.attempt.write_buffer.withdraw_starts((call.branch,))
 
@@ -52,8 +57,10 @@ def begins_at_once(call: StepCall, slots: Slots | None) -> bool:
     This shortcut must return False whenever `wait_to_begin` would wait or write. The caller checks the step's limit.
     """
     attempt, state = call.attempt, call.attempt.claim.state
+    # These are the numbers of the newest committed write, and of the newest write that the code has seen.
     if attempt.write_buffer.durable < attempt.write_buffer.seen:
         return False  # the usual case: the previous step is not committed yet
+    # `is_under_budget` says that a budget applies to the run, and not that any of it is left.
     if call.definition.options.at_most_once or state.expires_at or is_under_budget(state.policy):
         return False
     if not attempt.may_begin(call.branch):
@@ -76,6 +83,7 @@ async def wait_to_begin(call: StepCall, slots: Slots | None, limited: LimitedTri
         Unwind, BranchStopped: the run leaves memory, or another branch has failed.
     """
     attempt, branch = call.attempt, call.branch
+    # This stays None, as does the timer, unless the run can still expire.
     expires_at = None
     if call.position == _FIRST_POSITION and _has_not_begun(attempt):
         expires_at = attempt.claim.state.expires_at
@@ -111,6 +119,7 @@ async def _begin(call: StepCall, slots: Slots | None, limited: LimitedTries | No
             # Too many abandoned threads hang in this worker. Park the run, for another worker or for later.
             attempt.barrier.hold("shutdown")
         elif limited is None or await limited.take_slot():
+            # If the claim is over, `_commit_start` is called only to raise `Unwind`.
             needs_no_commit = not (may_expire or call.definition.options.at_most_once or attempt.claim.is_over)
             begins = needs_no_commit or await _commit_start(call, may_expire=may_expire)
     finally:
@@ -148,11 +157,13 @@ async def _wait_for_slot(attempt: Attempt, branch: Branch, slots: Slots) -> bool
         # Other workers may have taken this one for dead during the wait, so confirm the claim. The run counts as busy
         # meanwhile, so that it is not parked while it holds the slot.
         if attempt.worker.liveness.is_late:
+            # `for_outcome` is for work that may yield an operation's outcome.
             end_busy = scheduler.track_work(is_busy=True, for_outcome=False)
             try:
                 await attempt.pass_boundary(branch, durable=True)
             finally:
                 end_busy()
+        # Keep the slot.
         on_failure.pop_all()
         return True
 
@@ -172,6 +183,7 @@ async def _commit_start(call: StepCall, *, may_expire: bool) -> bool:
             entry = start_entry(call)
             attempt.journal.record(entry)
             attempt.write_buffer.set_starting(branch, entry)
+        # Wait for the commit, but not for the end of a hold such as a pause. The try gives up its slots instead.
         if has_waited or call.definition.options.at_most_once:
             await attempt.pass_boundary(branch, durable=True, waits_if_held=False)
             if attempt.barrier.is_blocked(branch):

@@ -1,9 +1,12 @@
 """Executes one try of a step: on the event loop, in a thread or in a process, and under the step's timeouts.
 
-A *try* is one call of the step's function. `Try` observes what happens to the function, and `ending.py` decides what
-that means. A try is *cut off* if something interrupted its function, and *withdrawn* if its caller no longer waits for
-it. Python cannot stop a thread, so an interrupted try *abandons* its thread, whose outcome is then recorded *late*: the
-journal shows that outcome, but only a retry of the run can use it.
+`execute.py` creates a `Try` and awaits `execute`. Its core, `_run`, calls `_begin`, then the function, and then one of
+`_accept` (the function returned), `_on_error` (it raised) and `_raise_cause_of_cancel` (the wait was cancelled). After
+an error, `execute.py` asks for the `ending`. `Try` only observes; `ending.py` decides, and its `TryObservation` tells
+*cancelled*, *stopped* and *withdrawn* apart.
+
+A try is *cut off* if something interrupted its function. Python cannot stop a thread, so such a try *abandons* its
+thread, whose outcome is then recorded *late*: the journal shows that outcome, but only a retry of the run can use it.
 
 The engine interrupts a step by cancelling the asyncio task of its branch. The task outlives the try, and asyncio counts
 its cancels (`Task.cancelling`). That count is the only evidence that an async function has caught a `CancelledError`.
@@ -266,6 +269,7 @@ class Try:
             text = f"step {step.name} caught its timeout and returned, so it counts as finished, even in a retry"
             attempt.claim.warn_once(f"{text}; if work is left, raise the CancelledError again")
         outcome = definition.result.dump(value, partial(report_losses, attempt))
+        # A task's result is that of its only step, so the run can reuse this JSON instead of serializing it again.
         if type(outcome) is StableDump and attempt.claim.workflow._is_task:
             attempt.keep_task_result(definition, outcome)
         return outcome
@@ -275,6 +279,7 @@ class Try:
 
         Return if the cause is the run's cancel, for which the caller raises `error` again.
         """
+        # Set the stop signal, for a function that is still executing in a thread.
         step.give_up()
         cause = cancel_cause_of(self._observe(step))
         if cause is not CancelCause.CLAIM_OVER:
@@ -330,6 +335,7 @@ class Try:
         """Run a synchronous function in a thread. If the wait is cancelled, the thread is abandoned."""
         attempt = self._call.attempt
         if self._has_timeout:
+            # The timeout is already running, so the call must get its thread at once.
             attempt.worker.threads.hurry_next()
         call_function = self._call_with_django if DJANGO_MODULE in sys.modules else self._call_function
         future = attempt.worker.loop.run_in_executor(attempt.worker.threads, partial(call_function, step, variables))
@@ -373,8 +379,10 @@ class Try:
             raise
         finally:
             if self._has_timeout and not isinstance(value, Coroutine):
+                # Note the time here in the thread, because the event loop may learn of the return much later.
                 step._note_return()
             del threads.busy_since[thread_id]
+            # End the thread after this call, because the interrupted function may have left thread-local state behind.
             if step.is_told_to_stop:
                 threads.retire_current()
             if not has_django and DJANGO_MODULE in sys.modules:
@@ -401,10 +409,14 @@ class Try:
         # If this is False, the wait has ended because the step timed out or the claim is over.
         is_stopped_by_run = call.branch.is_withdrawn or self.is_cancelled or step.is_stopped
         if is_stopped_by_run and not self._has_thread:
+            # The function will never be called, so an at-most-once step has had no effect.
             withdraw_start(call)
+        # A saga's undos may have to wait for the thread; see `abandoned_threads.py`.
         report_thread(attempt, (call.name, call.position), self._number, future)
         if attempt.claim.is_over:
             return
+        # Whether workflow code continues after this step, as a cleanup does. A rollback waits for threads by itself,
+        # and halted code never continues.
         has_successor_in_code = is_stopped_by_run and not (call.branch.rolls_back or attempt.barrier.is_halted)
         if has_successor_in_code or attempt.cancellation.has_concurrency_limit():
             attempt.cancellation.add_thread(call.position, call.name, future)  # what follows waits for the thread

@@ -4,8 +4,11 @@ The journal may be in another database, so a crash can come between the applicat
 transaction therefore also writes a *receipt*, a row with the step's result. A later try that finds the receipt returns
 its result instead of writing the rows again. `_runtime/receipts/` implements that for Django and SQLAlchemy.
 
-The key of the receipt has a random part, which is journaled before the first try. The usual idempotency key would not
-do: a run that is deleted and started again with the same key has the same id, and so do the runs of two tests.
+Before the first try, `execute.py` calls `add_receipt` and journals the receipt's key, so that later passes find the
+receipt. The key is the usual idempotency key, followed by `RECEIPT_MARK` and a random part. The usual key alone would
+not do: a run that is deleted and started again can have the same id, and so can the runs of two tests.
+
+The engine calls `check_declared_transactions` separately, to report a wrong option before any step uses it.
 """
 
 from __future__ import annotations
@@ -40,6 +43,7 @@ def has_receipt_key(call: StepCall) -> bool:
 def add_receipt(call: StepCall) -> None:
     """Wrap a call's function so that it runs in the transaction, and make the receipt's key its idempotency key."""
     key, definition, source = call.key, call.definition, call.definition.options.transaction
+    # Keep the key of an earlier pass or attempt, because its receipt may exist.
     if key is None or not has_receipt_key(call):
         random_part = random_uuid()[-12:]
         key = f"{call.attempt.claim.state.step_key_prefix}:{call.position}{RECEIPT_MARK}{random_part}"
@@ -74,6 +78,7 @@ def _dump(attempt: Attempt, definition: StepDefinition, value: Any) -> tuple[str
     has been cancelled or has timed out.
     """
     report = functools.partial(report_losses, attempt)
+    # `drain` consumes a lazy result, such as a generator. `report` is told of any parts that storing loses.
     data, result = definition.result.dump(definition.result.drain(value), report)
     if current_step().cancelled.is_set():
         raise RuntimeError("the step was cancelled or timed out, so its transaction was rolled back")
