@@ -1,17 +1,17 @@
 """Works out which runs other workers can execute, and with which code, from their rows in the table of workers.
 
 During a deploy, workers with old and new code share one database. A worker needs to know about the others, for example
-to leave a run to a worker whose code still matches its journal. Each worker advertises itself in three JSON columns:
+to leave a run to a worker whose code still matches its journal. `definitions_elsewhere` answers that question.
 
-- ``workflows``: the code of each workflow that the worker has *selected* for execution, by name.
-- ``accepts``: every workflow that the worker has imported, by name, as a list of the fields of `Definition`.
-- ``queues``: the names of the worker's queues.
+A workflow's *code* is a string that identifies its version. A worker can know a workflow in four degrees:
 
-A workflow's *code* is a string that identifies its version. A *target* is a workflow that the worker was started for.
-It is selected only if the worker also serves the queue that it declares.
+- *Imported*: it has the definition. The JSON column ``accepts`` lists these by name, with the fields of `Definition`.
+- *Served*: the queue that the workflow declares is among the worker's, which are in the column ``queues``.
+- A *target*: the worker was started for this workflow, or for all, whether or not it serves that queue.
+- *Selected*: both served and a target. The column ``workflows`` has the code of each of these by name.
 
-A worker executes the runs of its selected workflows, and their descendants if it serves their queues. Rows of earlier
-releases lack some columns and fields. Parsed columns are cached, so callers must not modify the results.
+A worker executes a run if it serves the run's queue, and the run or an ancestor belongs to one of its targets. Rows of
+earlier releases lack some columns and fields. Parsed columns are cached, so callers must not modify the results.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ class Definition(NamedTuple):
         queue: the queue that the workflow declares.
         is_served: whether that queue is one of the worker's.
         schedule: the rule and time zone that the workflow declares, if the worker stores schedules.
-        is_target: whether the worker has selected this workflow, or all workflows, whatever its queue.
+        is_target: whether the worker was started for this workflow, or for all workflows, whatever its queue.
         module: where the workflow is defined; empty for an earlier release.
         source: the code together with a digest of the source, if the workflow has a version; see `source_version`.
         has_callbacks: whether the workflow's decorator has callbacks. An earlier release does not say, so the default
@@ -112,6 +112,7 @@ class Peer(NamedTuple):
 
     def _definition_in_queue_of(self, run: RunState) -> Definition | None:
         """Return the worker's definition of a run's workflow; None if it has none, or lacks the run's queue."""
+        # The start chose no queue, so the run is in the queue that the workflow declares.
         if run.queue is None:
             _, served = definitions_in(self.workflows, self.accepts)
             return served.get(run.workflow)
@@ -122,7 +123,7 @@ class Peer(NamedTuple):
 
     def takes_runs(self, now: int) -> bool:
         """Return whether the worker claims runs: it is responsive, is not stopping, and has threads left."""
-        # Workers of earlier releases do not report their health.
+        # Old releases only: their workers do not report their health.
         if self.abandoned_threads is None:
             return True
         is_responsive = silent_since(self.seen_at, holds_since=None, now=now) is None
@@ -155,8 +156,8 @@ def definitions_in(workflows: str, accepts: str | None) -> tuple[frozenset[str],
     The worker executes a workflow that it has not selected only as a descendant of one that it has.
     """
     codes = codes_in(workflows)
-    # An earlier release does not say whether a code is a version or a digest. Using it as the version is harmless,
-    # because a digest never equals the version of a run.
+    # Old releases only: these stand-ins remain where ``accepts`` has no entry. Such a row does not say whether a code
+    # is a version or a digest. Using it as the version is harmless, because a digest never equals the version of a run.
     definitions = {name: Definition(str(code), input_code=str(code), version=str(code)) for name, code in codes.items()}
     definitions |= {
         name: definition for name, definition in imported_definitions_in(accepts).items() if definition.is_served
@@ -246,6 +247,8 @@ def silent_since(seen_at: int, holds_since: int | None, now: int) -> int | None:
         now: the current time.
     """
     max_silence_us = limits.SILENT_WORKER_MS * US_PER_MS
+    # A worker that has only just taken its first run may still have the old heartbeat of an idle worker, so its silence
+    # counts from the later of the two times.
     if holds_since is not None and now - max(seen_at, holds_since) > max_silence_us:
         return max(seen_at, holds_since)
     # Any worker is overdue once it has also missed the rare heartbeat of an idle worker.

@@ -1,11 +1,14 @@
 """Makes copies of exceptions that are safe to pass to any log handler.
 
 Error trackers read an exception's attributes and the variables of its frames, so redacting the logged text is not
-enough. A copy keeps the type, the user's frames and the causes, but has a redacted text and neither attributes nor
-variables. `cause_of` uses such a copy to describe why a run failed.
+enough. The result of `redacted_copy` keeps the type, the user's frames and the causes, but has a redacted text and
+neither attributes nor variables. `cause_of` uses such a copy to describe why a run failed, for an alert.
 
-The error that a workflow gets for a failed step has a `RecordedTraceback` as its cause. `failed_steps` leads from that
-cause to what the step itself raised.
+A workflow never gets the exception that a step has raised. It gets an error that `operations/steps/failures.py`
+rebuilds from the journal, whose ``__cause__`` is a `RecordedTraceback`: an exception that only holds a traceback as
+text. That module also adds the cause to `failed_steps`, which leads back to what the step itself raised.
+
+A *stand-in* is an exception of a new class that only has the name of the original's class.
 """
 
 from __future__ import annotations
@@ -57,11 +60,10 @@ failed_steps: WeakKeyDictionary[BaseException, FailedStep] = WeakKeyDictionary()
 def cause_of(error: BaseException) -> Cause:
     """Return why a run failed. If the workflow only let a step's error propagate, describe what the step raised."""
     step, error_type = _step_and_error_type(error)
-    # Only the error that an operation raises in the workflow has a position, so the workflow has not wrapped this
-    # error.
-    recorded = error.__cause__ if "__osp_position__" in vars(error) else None
-    is_from_step = isinstance(recorded, RecordedTraceback) and recorded in failed_steps
-    copy = redacted_copy(recorded if recorded is not None and is_from_step else error)
+    # Only the error that an operation raises in the workflow has this attribute. An error that wraps it does not.
+    recorded_traceback = error.__cause__ if "__osp_position__" in vars(error) else None
+    is_from_step = isinstance(recorded_traceback, RecordedTraceback) and recorded_traceback in failed_steps
+    copy = redacted_copy(recorded_traceback if recorded_traceback is not None and is_from_step else error)
     # For each exception in the chain, take the innermost frame of the user's code, if it has one.
     locations = [
         (frame.file, frame.line) for linked in chain_of(copy) for frame in user_entries_in(linked.__traceback__)[-1:]
@@ -115,6 +117,7 @@ def _copy_chain(error: BaseException, seen: set[int]) -> BaseException:
     """
     seen.add(id(error))
     if isinstance(error, RecordedTraceback) and (failed_step := failed_steps.get(error)) is not None:
+        # A replayed failure has no copy, so it is rebuilt from the recorded text instead.
         if failed_step.copy is not None:
             return failed_step.copy
         return _with_recorded_traceback(
@@ -125,6 +128,7 @@ def _copy_chain(error: BaseException, seen: set[int]) -> BaseException:
     if isinstance(notes, list):
         for note in notes:
             vars(copy).setdefault("__notes__", []).append(_redacted(str(note)))
+    # The error comes from a step process, which has sent its frames and causes as text.
     if REMOTE_TRACEBACK in vars(error):
         return _with_recorded_traceback(copy, vars(error)[REMOTE_TRACEBACK] or "")
     link = "__cause__" if error.__suppress_context__ else "__context__"
@@ -135,6 +139,7 @@ def _copy_chain(error: BaseException, seen: set[int]) -> BaseException:
 
 
 def _redacted(text: str) -> str:
+    """Return a text with its secrets removed."""
     return redact_text(text, fully=True)
 
 

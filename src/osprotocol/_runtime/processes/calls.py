@@ -83,6 +83,7 @@ class _CallPickler(pickle.Pickler):
         if obj is _function_at or obj is _codec_at or obj is _bind_method:
             return NotImplemented
         if type(obj) is MethodType:
+            # Pickle the function and its object separately, so that the function goes through `locate` below.
             return _bind_method, (obj.__func__, obj.__self__)
         if obj is self._definition.options.codec and (codec_location := self._locate_codec()) is not None:
             self._add_module(codec_location.module)
@@ -105,6 +106,7 @@ class _CallPickler(pickle.Pickler):
         if location is None:
             return None
         for depth, layer in enumerate(layers_at(location.module, location.name)):
+            # `@step` stores its `StepDefinition` in this attribute.
             layer_definition = getattr(layer, "__osp_step__", None)
             if layer_definition is not None and layer_definition.options.codec is self._definition.options.codec:
                 return location._replace(depth=depth)
@@ -140,6 +142,8 @@ def dump_call(
             script would run the program again.
         InvalidValueError: an argument cannot be pickled.
     """
+    # Unlike a step hook, a start hook that cannot be located, or that is in the main script, is left out without an
+    # error.
     importable_start_hooks = [
         hook for hook in start_hooks.values() if (location := locate(hook)) and location.module != MAIN
     ]
@@ -189,6 +193,7 @@ def _pickling_error(
     advice = "pass plain data, and open files and connections in the step"
     for name, value in named_arguments(function, args, kwargs).items():
         if problem := pickling_problem(value):
+            # "$" is the path of the whole value.
             return InvalidValueError(f"argument {name!r} of {step}", (("$", f"{problem}; {advice}"),))
     return InvalidValueError(f"the call of {step}", (("$", f"cannot be pickled ({summary_of(error)}); {advice}"),))
 

@@ -1,9 +1,13 @@
 """The main loop of a step process, which executes one call at a time on its main thread.
 
-A step process executes the steps with ``process=True`` for one worker, and is reused for many calls. For each
-`CallRequest`, it copies the worker's environment, imports the step, calls it, and sends back a ``returned`` or
-``raised`` event. The result is serialized here, so generators and codecs work as they do in a thread. `guard.py` calls
-`serve`, and `messages.py` defines the protocol.
+A step process executes the steps with ``process=True`` for one worker, and is reused for many calls. `guard.py` calls
+`serve`. For each `CallRequest`, `_CallExecutor.execute` applies the worker's environment, imports the step, sends the
+event ``began``, calls the function, and sends ``returned`` or ``raised``. The result is serialized here, so generators
+and codecs work as they do in a thread.
+
+`messages.py` defines these requests and events, which are unrelated to a run's. The other side is `ProcessSession` in
+`_runtime/core/pools/session.py`. To stop a call, it sends an exception and a signal, and `StepInterrupter`
+(`interrupter.py`) raises that exception in the function, or cancels an async function.
 """
 
 from __future__ import annotations
@@ -65,6 +69,7 @@ def serve(requests: int, events: int) -> None:
     reader = MessageReader(requests)
     errors = MessageReader(requests, wait=lambda: bool(readable.poll(0)))
     executor = _CallExecutor(EventSender(events), errors)
+    # `current` has the process-wide hooks of the client. This one lets a step start runs without connecting first.
     current.engine_for_start = executor.open_engine
     while True:
         try:
@@ -72,7 +77,7 @@ def serve(requests: int, events: int) -> None:
         except EOFError:
             return
         if not isinstance(request, CallRequest):
-            return  # the worker has stopped a call that had just ended
+            return  # this is the exception with which the worker has stopped a call that had just ended
         executor.execute(request)
         # Free the pickled arguments while the process waits for the next call.
         del request
@@ -111,6 +116,7 @@ class _CallExecutor:
     def execute(self, request: CallRequest) -> None:
         """Execute a call, and send the worker its result or exception."""
         step = ProcessStep(self._events, request)
+        # The worker's database, for a step that starts runs.
         current.worker_target = request.target
         kind: EventKind
         details: tuple[Any, ...]
@@ -120,6 +126,7 @@ class _CallExecutor:
             definition = _define(call, request.name)
             # Reject an unusable result type before the function has any effect.
             definition.result.check()
+            # The worker only wants the imports done ahead of the real call.
             if request.only_loads:
                 self._events.send("returned", request.number)
                 return
@@ -127,6 +134,7 @@ class _CallExecutor:
             variables.run(running.set, step)
             if request.span is not None and (tracer := current_tracer()) is not None:
                 variables.run(tracer.enter, *request.span)
+            # The worker can interrupt the call only inside this block.
             with django_connections.closing_connections(), self._interrupter.armed(step):
                 self._events.send("began", request.number)
                 details = variables.run(self._call, definition, call)
@@ -138,6 +146,7 @@ class _CallExecutor:
         flush_output()
         if self._events.is_forked:
             os._exit(0)  # the step has forked, and this copy must not take calls
+        # Close the client that `open_engine` has opened for this call, if any.
         client_task, self._client_task = self._client_task, None
         if client_task is not None and client_task.done() and client_task.exception() is None:
             client_task.get_loop().run_until_complete(client_task.result().close())
@@ -232,9 +241,11 @@ class _CallExecutor:
                 # All calls share one loop, as in the worker, because a global client may be bound to it.
                 self._loop = self._loop or asyncio.new_event_loop()
                 awaited = django_connections.await_and_close_connections(contextvars.copy_context(), value)
+                # The interrupter cancels this task to stop the step.
                 self._interrupter.task = self._loop.create_task(awaited)
                 value = self._loop.run_until_complete(self._interrupter.task)
             drained = definition.result.drain(value)  # a generator executes here, so still inside the hooks
+            # The `@around_step` hooks receive this as the block ends.
             hooks.result = value
         losses: list[Loss] = []
         data, _ = definition.result.dump(drained, lambda _, new_losses: losses.extend(new_losses))

@@ -1,11 +1,13 @@
 """Transfers exceptions and log fields between a step process and its worker, even those that pickle rejects.
 
-Plain pickle rebuilds an exception by calling its constructor with its `args`, which fails for many classes, and it
-drops the causes. Here an exception is allocated and filled without its constructor, unless its class is compiled and
-has its own ``__reduce__``. A part that cannot be pickled arrives as a `Placeholder`.
+The sender calls `pack_error` or `pack_fields`, and the receiver `unpack_error` or `unpack_fields`. Unpickling can fail,
+and the sender cannot know that in advance. So each value is sent in several forms (`Packed`), and the receiver uses the
+first that loads. A part that cannot be pickled arrives as a `Placeholder`.
 
-Unpickling can fail too, and the sender cannot know that in advance. So each value is sent in several forms (`Packed`),
-and the receiver uses the first that loads.
+Plain pickle rebuilds an exception by calling its constructor with its `args`, which fails for many classes, and it
+drops the causes. So `_LenientPickler` writes other *reductions*, pickle's recipes for rebuilding an object. They make
+the receiver call `_exception_class` to find the class, `_new_exception` to allocate the object without its constructor,
+and `_fill_exception` to restore its state. Only a compiled class with its own ``__reduce__`` creates its object itself.
 """
 
 from __future__ import annotations
@@ -89,6 +91,7 @@ class _LenientPickler(pickle.Pickler):
             reduced = reducer(obj) if reducer else obj.__reduce_ex__(pickle.HIGHEST_PROTOCOL)
         except Exception:  # noqa: BLE001 - the user's code may raise anything
             return _placeholder(obj)
+        # The receiver could not import a class that was defined inside a function.
         return _placeholder(obj) if "<locals>" in type(obj).__qualname__ else reduced
 
     def _reduce_exception(self, error: BaseException) -> Any:
@@ -97,6 +100,7 @@ class _LenientPickler(pickle.Pickler):
         The attributes and causes are restored in that second stage, so they may refer back to the exception.
         """
         links = {name: getattr(error, name) for name in _CHAIN_ATTRIBUTES}
+        # `native_fields` has what built-in classes keep outside `vars`. `_fill_exception` unpacks this tuple.
         state = error.args, dict(vars(error)), native_fields(error), links, format_safely(str, error)
         if not self._is_plain and _reduces_itself(error):
             reduction: Any = error.__reduce__()
@@ -105,6 +109,7 @@ class _LenientPickler(pickle.Pickler):
             args = (error.message, list(error.exceptions)) if isinstance(error, BaseExceptionGroup) else error.args
             create = _new_exception
             arguments = type(error), tuple(argument for argument in args if argument is not error)
+        # These two fields of pickle's six-field reduction are only for containers.
         list_items = dict_items = None
         return create, arguments, state, list_items, dict_items, _fill_exception
 
@@ -114,6 +119,7 @@ def _reduce_exception_class(cls: type[BaseException]) -> Any:
     if cls.__module__ == "builtins" and is_member(cls):
         return NotImplemented
     bases = tuple(base for base in cls.__bases__ if issubclass(base, BaseException))
+    # This library's errors are recognized by their `code`, so a recreated class needs it too.
     code = vars(cls).get("code")
     return _exception_class, (cls.__module__, cls.__qualname__, bases, code if isinstance(code, str) else None)
 
@@ -141,6 +147,7 @@ def _exception_class(module: str, name: str, bases: tuple[type, ...], code: str 
     if module not in sys.modules:
         with suppress(ImportError):
             importlib.import_module(module)
+    # Look in the module, and then among the subclasses of the bases, as for a class defined inside a function.
     existing = next(iter(layers_at(module, name)), None) or subclass_named(f"{module}.{name}", *bases)
     if isinstance(existing, type) and issubclass(existing, BaseException):
         return existing

@@ -48,6 +48,7 @@ def locate(function: Any) -> Location | None:
     """Return where another process can find a function, or None if it cannot be reached from its module."""
     module = str(getattr(function, "__module__", None))
     for name in _candidate_names(module, str(getattr(function, "__qualname__", ""))):
+        # The layers are the object with this name, and all that it wraps, from the outside in.
         for depth, layer in enumerate(layers_at(module, name)):
             # A step that is defined in a class is a wrapper that compares equal to its function, so identity is not
             # enough.
@@ -65,7 +66,10 @@ def _candidate_names(module: str, qualified_name: str) -> Iterator[str]:
 
 
 def source_of(name: str) -> ModuleSource | None:
-    """Return where a loaded module came from, or None if it has no file."""
+    """Return a loaded module's import name and file, or None if it has no file.
+
+    The import name differs from `name` for a main script: it is None, or the name that was given to ``python -m``.
+    """
     module = sys.modules.get(name)
     file = getattr(module, "__file__", None)
     return None if file is None else ModuleSource(getattr(getattr(module, "__spec__", None), "name", None), file)

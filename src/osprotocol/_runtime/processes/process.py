@@ -3,9 +3,13 @@
 The handle spawns the process, sends it messages, and kills it together with everything that it has started. A
 supervisor thread reads the process's events and notices its end. `_runtime/core/pools/session.py` decides what to send.
 
-Four socket pairs connect the two processes. *Requests* carries calls to the process, and *events* carries its reports
-back. The *lifeline* closes when the worker dies, and a guard process then kills the step process (`guard.py`). On
-*sigterms*, the process reports each SIGTERM instead of exiting (`sigterm.py`).
+Four socket pairs connect the two processes:
+
+- *Requests* carries calls to the process, and the exceptions that interrupt them.
+- *Events* carries the process's reports back, and the worker's answers to them.
+- The *lifeline* closes when the worker dies, and a guard process then kills the step process (`guard.py`). In the other
+  direction, it carries the Python stack of a process that crashes.
+- On *sigterms*, the process reports each SIGTERM instead of exiting (`sigterm.py`).
 """
 
 from __future__ import annotations
@@ -221,7 +225,10 @@ class StepProcess:
                 write_all(self._events.fileno(), frame(answer))
 
     def _reap(self) -> ProcessExit:
-        """Kill the process group, wait until it is dead, close the sockets, and return how the process ended."""
+        """Kill the process group, wait until it is dead, and return how the process ended.
+
+        This closes all sockets but that for requests, which the pool closes with `close`.
+        """
         group = self._popen.pid
         self._kill_group()
         code = self._popen.wait()

@@ -1,8 +1,11 @@
 """Implements `current_step()` and `logging` in a step process, by forwarding everything to the worker.
 
-A step process has no access to its run, so its progress, checkpoints, costs and log lines become events
-(`messages.py`). `EventSender` sends them, `ProcessStep` is the object that `current_step()` returns, and `LogForwarder`
-is the root log handler. `_runtime/core/pools/session.py` receives the events in the worker.
+A step process has no access to its run, so its progress, checkpoints, costs and log lines become *events*: messages to
+the worker (`messages.py`), and not events of the journal. `EventSender` sends them, `ProcessStep` is the object that
+`current_step()` returns, and `LogForwarder` is the root log handler. `child.py` creates a `ProcessStep` for each call,
+and the other two once. `_runtime/core/pools/session.py` receives the events in the worker.
+
+An event's `number` is that of the `CallRequest` that it belongs to; None for a log record from outside any step.
 """
 
 from __future__ import annotations
@@ -137,12 +140,14 @@ class ProcessStep(CurrentStep):
     call: tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]]
 
     def __init__(self, events: EventSender, request: CallRequest) -> None:
+        # The number of the try, and not of the run's attempt.
         self.attempt = request.attempt
         self.number = request.number
         self._events = events
         self.name = request.name
         self._key = request.idempotency_key
         self._run_id, self._run_labels, self._run_starters = request.run_id, request.labels, request.starters
+        # The JSON of the newest checkpoint, and what forbids this step to use checkpoints, if anything does.
         self._checkpoint, self._checkpoint_conflict = request.checkpoint, request.checkpoint_conflict
         self._saves = 0
         self._exits_after_saves = request.exits_after_saves
@@ -226,9 +231,11 @@ class ProcessStep(CurrentStep):
                 self._unsent_progress, self._next_progress_at = None, monotonic_s() + _PROGRESS_INTERVAL_S
 
     def spend(self, *, usd: float | Decimal = 0, tokens: int = 0) -> None:
+        # `parts_of` validates the amount, and converts it to the unit in which costs are added up.
         self._events.send("spend", self.number, parts_of(usd, "spend.usd"), int(count_of(tokens, "spend.tokens")))
 
     def log(self, message: str = _compat.MISSING, /, **fields: Any) -> None:
+        # Old releases only: they accepted the message as a keyword argument.
         if message is _compat.MISSING:
             message = _compat.pop_first("current_step().log", "message", fields)
         self._events.send("log", self.number, pack_fields({"message": str(message)}), pack_fields(fields))
@@ -261,6 +268,8 @@ class LogForwarder(RootHandler):
         self._levels = _LogLevels({}, 0)
         watch_logging()
         logging.getLogger().addHandler(self)
+        # Inside a step, let the application's own loggers create records below their level; see
+        # `application_logging.py`.
         logging.Logger.isEnabledFor = application_logging.wrap_is_enabled_for(logging.Logger.isEnabledFor, running.get)  # type: ignore[method-assign]
 
     def explain_ignored_basic_config(self) -> None:

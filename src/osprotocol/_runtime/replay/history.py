@@ -1,18 +1,20 @@
 """`History`: what one chapter of a run has recorded, indexed for replay.
 
-`reader.py` fills a history from the journal's events. A replay looks up each call of the code by its position in
-`History.recorded`, and delivers the outcomes in `History.order`.
+`reader.py` fills a history from the journal's events. A *record* (`Recorded` in `records.py`) combines the events of
+one operation. A replay looks up each call of the code by its position in `History.recorded`, and delivers the outcomes
+in `History.order`.
 
 After a failure, the code may take another path, so a retry *sets aside* the failed operations and those that came after
-them: their records lose their positions, and are matched by call instead. A *forgotten* operation is executed again; if
-it is a step, its record moves to `History.undone`, so that the step keeps its idempotency key. An *offered* record
-moves to `History.reusable`, and its outcome goes to the call that repeats it. `retry_plan.py` decides which is which.
+them: their records lose their positions, and are matched by call instead. `retry_plan.py` chooses one of three fates:
 
-A saga that has rolled back is *discarded*: its records are dropped, and it begins again with new idempotency keys.
+- A *forgotten* operation is executed again. A step's record moves to `undone`, so that it keeps its idempotency key.
+- An *offered* record moves to `reusable`, and its outcome goes to the call that repeats it.
+- A saga that has rolled back is *discarded*: its records are dropped, and it begins again with new idempotency keys.
 
-Two more terms: a *late result* is one that a step returned after the run had stopped waiting for it, for example after
-a timeout. An at-most-once step is *in doubt* if it has started and its outcome is unknown, so that a person has to
-decide.
+`undone` and `reusable` are the *pools*, and a *key* is always an idempotency key here.
+
+A *late result* is one that a step returned after the run had stopped waiting for it, for example after a timeout. An
+at-most-once step is *in doubt* if it has started and its outcome is unknown, so that a person has to decide.
 """
 
 from __future__ import annotations
@@ -62,7 +64,8 @@ class History:
     - `reader.py` adds the *new facts* from the journal. The pass adds a few as they happen, such as markers.
     - The methods under *positions* move records. `reader.py` repeats such a move whenever it reads its event, so a
       change to one also changes how existing journals are read.
-    - The last section is for `_engine/runs/`, which reduces the history of an ended run to what its retry or fork gets.
+    - The last section is for `_engine/runs/kept_records.py`, which reduces an ended run's history to what a retry or
+      fork gets.
 
     The operations:
         recorded: the record of each operation, by position.
@@ -244,7 +247,8 @@ class History:
             self.patches[position, name] = None
             return
         self.markers.add(position, name, value)
-        # A patch that stays false makes the run execute the same code from here on as the crashed worker did.
+        # `OldCode` says that `ctx.patched` stays False at this position, so from there on the run executes the same
+        # code as the crashed worker did.
         if self.crashes and isinstance(parse_marker(name), OldCode):
             for crash in self.crashes:
                 crash.patched_positions.add(position)
@@ -309,7 +313,7 @@ class History:
             has_counted_position = not host_of(position)
             if step.digest:
                 is_admitted = is_edited or has_counted_position
-            else:  # Releases up to 0.3.0 recorded only the step's name.
+            else:  # Old releases only: up to 0.3.0, just the step's name was recorded.
                 is_admitted = is_edited and has_counted_position
             if is_admitted:
                 self.recorded[position] = step
@@ -341,8 +345,8 @@ class History:
 
         Args:
             forgotten: the positions of the operations that are executed again. For a saga, all its records are dropped.
-            offered: the positions of the operations whose outcomes may be reused. None means that release 0.1 recorded
-                the retry; it had no such list, and reused the answers among the `forgotten` operations.
+            offered: the positions of the operations whose outcomes may be reused. Old releases only: None means that
+                0.1 recorded the retry; it had no such list, and reused the answers among the `forgotten` operations.
         """
         is_from_0_1 = offered is None
         offered = offered or ()
@@ -409,6 +413,7 @@ class History:
         body_prefixes = tuple(
             saga_records.body_prefix(position, marker.branch)
             for position, marker in self.markers.of_class(OfferedSaga)
+            # The marker's value lists the undos of the offered saga; see `_offer_sagas`.
             if not undos.isdisjoint(decode(self.markers.value_of(position, marker)))
         )
         for pool in (self.reusable, self.undone):
@@ -430,6 +435,7 @@ class History:
         A step moves to `undone`, and a child run that has started becomes reusable without its outcome. With
         `keeps_answer`, an answered request stays reusable, as in release 0.1. Any other record is dropped.
         """
+        # This marker says that the code never received the answer at the position, which is void with the record.
         self.markers.remove(position, UnreadAnswer())
         record = self.recorded.pop(position, None)
         if record is None:

@@ -71,9 +71,9 @@ class MarkerIndex:
             self._offered_branch_by_saga[position] = max(marker.branch, self._offered_branch_by_saga.get(position, 0))
 
     def _index_cleanup(self, position: str) -> None:
-        branch, _, number = position.rpartition(".")
-        earlier = self._cancelled_operation_by_branch.get(branch, int(number))
-        self._cancelled_operation_by_branch[branch] = min(int(number), earlier)
+        branch, _, operation_number = position.rpartition(".")
+        earlier = self._cancelled_operation_by_branch.get(branch, int(operation_number))
+        self._cancelled_operation_by_branch[branch] = min(int(operation_number), earlier)
         self._positions_with_cleanup |= dict.fromkeys((position, *groups_around(position)))
 
     def remove(self, position: str, marker: Marker) -> None:
@@ -122,6 +122,7 @@ class MarkerIndex:
         """
         if not self.discarded:
             return []
+        # For "2.3.5", `first` is 2, and `numbers` is [3, 5].
         first, *numbers = numbers_of(position)
         candidates = [str(first)]
         # Extend the candidates by one level at a time, with each discarded branch of that level and the current one.
@@ -148,11 +149,11 @@ class MarkerIndex:
         if not self._cancelled_operation_by_branch:
             return False
         for level in (position, *groups_around(position)):
-            branch, _, number = level.rpartition(".")
-            cancelled_at = self._cancelled_operation_by_branch.get(branch)
-            if cancelled_at is None:
+            branch, _, operation_number = level.rpartition(".")
+            cancelled_operation = self._cancelled_operation_by_branch.get(branch)
+            if cancelled_operation is None:
                 continue
-            is_inside = int(number) == cancelled_at and level != position
-            if is_inside or int(number) > cancelled_at:
+            is_inside = int(operation_number) == cancelled_operation and level != position
+            if is_inside or int(operation_number) > cancelled_operation:
                 return True
         return False

@@ -1,15 +1,19 @@
 """Builds a `History` from the events of a run's journal.
 
 `_HANDLER_BY_EVENT_TYPE` maps each type of event to the method that adds it to the history; events of other types are
-only counted. The reader also repeats the bookkeeping of earlier passes. A retry moves records from their positions to
-the pools `History.reusable` and `History.undone`, and when a later event shows that a call has used such a record, the
-reader removes it from its pool, so that no second call gets it.
+only counted. The handlers are named after their events. The central one is `_record_for`, which combines the events of
+one operation into a *record* (`Recorded`).
 
-The handlers are named after their events. `history.py` defines the pools and the other attributes that they fill.
+The reader also repeats the bookkeeping of earlier passes. A retry moves records from their positions to two *pools*:
+`History.reusable` for outcomes that a call may reuse, and `History.undone` for steps that are executed again. When a
+later event shows that a call has *taken* such a record, the reader removes it from its pool, so that no second call
+gets it. `history.py` defines the pools and the other attributes.
 
-An *inherited* event is a copy that a retry or fork got from its source run. An *interrupted* step is one of which the
-journal says only that it was running. A *late result* is one that a step returned after the run had stopped waiting for
-it.
+- An *inherited* event is a copy that a retry or fork got from its source run; see `_engine/runs/inheritance.py`.
+- An *interrupted* step is one of which the journal says only that it was running.
+- A step *in doubt* is an at-most-once step that has started and has no outcome.
+- A *late result* is one that a step returned after the run had stopped waiting for it.
+- An *accept* is a person's answer that lets a record count for a call that differs from it.
 """
 
 from __future__ import annotations
@@ -77,8 +81,8 @@ class JournalReader:
 
     Args:
         history: the history to fill.
-        source_version_by_former: maps the source version that releases up to 0.4.0 recorded for the reading worker's
-            code to the source version that this release computes for it. It may be empty.
+        source_version_by_former: for old releases only. It maps the source version that releases up to 0.4.0 recorded
+            for the reading worker's code to the one that this release computes. It may be empty.
     """
 
     def __init__(self, history: History, source_version_by_former: Mapping[str | None, str]) -> None:
@@ -149,6 +153,8 @@ class JournalReader:
             return  # The crashed code is unknown, so a change of code cannot be detected.
         history = self._history
         crash = crash_at(event, self._source_version, history.recorded, history.answered)
+        # Old releases only: a crash of one of their workers is judged more leniently; see `Crash` in
+        # `interruptions.py`.
         if self._format < SAFE_RECOVERY:
             crash.lenient_source_versions.append(self._source_version)
         history.crashes += (crash,)
@@ -215,12 +221,15 @@ class JournalReader:
         event itself in the record.
         """
         history = self._history
+        # The record as this event alone describes it. Its kind is the first word of the type, as "step" in
+        # "step.failed".
         from_event = Recorded(event.type.partition(".")[0], event.name, event.digest, self._code, self._source_version)
         if from_event.details.identical_calls:
             index_identical_calls(from_event.details.identical_calls, history.identical_calls)
         if position in history.interrupted:
             self._end_interruption(position, event.name)
         # A new record shows that the run is no longer stopped at a mismatch.
+        # An accept is unused from the person's answer until the run's next record.
         if history.mismatched_codes or history.accepts.unused:
             self._end_mismatch()
         record = history.recorded.get(position)
@@ -240,7 +249,7 @@ class JournalReader:
         return record
 
     def _add_operation(self, event: Event, added: Recorded, reused: Recorded | None) -> None:
-        """Put a new record at the event's position, in place of any tentative operation there.
+        """Put a new record at the event's position, in place of any record there whose outcome no code has seen.
 
         `reused` is the record of an earlier attempt whose outcome the operation has taken, if there is one.
         """
@@ -359,6 +368,7 @@ class JournalReader:
     def _late_result(self, event: Event) -> None:
         """Add a late result, so that a retry can reuse it instead of executing the step again."""
         history = self._history
+        # The event has a usable result, or says that the result was discarded, or neither, as for a late failure.
         history.discarded_results += _discarded_steps(event)
         late = _late_step(event, self._code)
         if late is None or history.markers.is_discarded(late.position):
@@ -416,7 +426,7 @@ class JournalReader:
         """Let the code with this source version continue after all crashes so far."""
         for crash in self._history.crashes:
             crash.source_versions.append(self._current_version_of(source_version))
-            # This is the format of the worker that asked the person.
+            # Old releases only: `_format` is that of the worker that asked the person.
             if source_version and self._format < STOPPED_WORK:
                 crash.lenient_source_versions.append(source_version)
 
@@ -494,7 +504,8 @@ def _late_step(event: Event, code: str | None) -> Recorded | None:
     text = event.value or ""
     value = placeholder_in(text) if has_large_value(text) else encode(fields["result"])
     step = Recorded("step", event.name, fields.get("digest") or None, code)
-    # Releases up to 0.4.0 did not write "finished", and also stored the results of steps that gave up early.
+    # Old releases only: up to 0.4.0, "finished" is missing, and the results of steps that gave up early were stored
+    # too.
     step.is_unverified = not fields.get("finished")
     step.completed = event._replace(
         type="step.completed",

@@ -1,13 +1,18 @@
 """The record of one operation, and the pool of records that a retry may reuse.
 
-The journal may have several events for one operation, such as a start, some failed tries and an outcome. `Recorded`
-combines them. When a retry takes a record from its position, the record goes into a `ReusableRecords` pool, where a
-later call finds it by name and digest.
+The journal may have several events for one operation, such as a start, some failed tries and an outcome. `reader.py`
+combines them in a `Recorded`. When a retry takes a record from its position, the record goes into a `ReusableRecords`
+pool, where a later call finds it by name and digest. `History` has two such pools, `reusable` and `undone`.
 
-A step is *cut off* if it was stopped from outside while it executed, as by a timeout or a crash. An operation is
-*withdrawn* if its caller stopped waiting for it, as happens to the loser of a race. A *late result* is one that a step
-returned after the run had stopped waiting. An at-most-once step is *in doubt* if it has started and its outcome is
-unknown. The digests of release 0.1, up to its late build (62416b8), covered only the JSON of the arguments.
+A step that did not end normally may be:
+
+- *Interrupted*: it has no outcome, and the journal says only that it was running.
+- *In doubt*: it runs at most once, has started, and has no outcome.
+- *Cut off*: it has failed because it was stopped from outside while it executed, as by a timeout or a crash.
+- *Withdrawn*: it has failed because its caller, such as code in a `ctx.host`, stopped waiting. So can a child run.
+
+A *late result* is one that a step returned after the run had stopped waiting. The *parts* of a fingerprint are short
+digests of the pieces of the arguments. An *old digest*, as release 0.1 wrote it, covers only the JSON of the arguments.
 """
 
 from __future__ import annotations
@@ -293,11 +298,12 @@ class Recorded:
     def has_unknown_effect(self) -> bool:
         """Whether this is an at-most-once step that failed by being cut off, and so may have had its effect."""
         failure = self.failure if self.kind == "step" else None
+        # The record does not say "at most once", but the failure of such a step is terminal once the step has begun.
         if failure is None or not failure.get("terminal"):
             return False
         if CUT_OFF in failure:
             return bool(failure[CUT_OFF])
-        # Releases up to 0.4.0 did not write the field, so their records are judged by the error.
+        # Old releases only: up to 0.4.0 the field is missing, so such records are judged by the error.
         return self.was_withdrawn or failure.get("code") in _CUT_OFF_CODES
 
     @property
@@ -312,7 +318,7 @@ class Recorded:
 
     @property
     def reuse_warning(self) -> str:
-        """The warning that a retry logs when it keeps a result that `is_unverified`."""
+        """Old releases only: the warning that a retry logs when it keeps a result that `is_unverified`."""
         return (
             f"{self.description} returned after its timeout or cancel under osprotocol 0.4.0 or earlier, and this "
             f"retry keeps that result; if the step stops early when `cancelled` is set, check that its work is complete"
@@ -513,6 +519,7 @@ class ReusableRecords:
         is_match = is_same or (lambda record: id(record) in equal_by_id)
         at_position = (record for record in self.at(position) if (record.kind, record.name) == (kind, name))
         match = next(filter(is_match, at_position), None)
+        # A generated value's digest is its key. A value without a key belongs to its position.
         is_counted_generated_value = kind == "value" and bool(digest)
         may_have_moved = kind in _CALL_KINDS or is_counted_generated_value
         if match is None and may_have_moved:
@@ -524,8 +531,7 @@ class ReusableRecords:
     def _equal_records(self, kind: str, name: str | None, digest: str | None) -> dict[int, Recorded]:
         """Return the records with this digest, by ``id()``.
 
-        If a step or child run has none, return the records with an old digest, which covers only the arguments, for the
-        same arguments.
+        If a step or child run has none, fall back to the records that have an old digest of the same arguments.
         """
         equal = self._index.get((_By.DIGEST, kind, name, digest), {})
         if equal or kind not in _CALL_KINDS:

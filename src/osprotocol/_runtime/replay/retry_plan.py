@@ -6,13 +6,16 @@ the records of these *dependents* lose their positions too. Their effects have h
 For example, if step 2 of three fails and the code still runs step 3, then 1 is replayed, 2 is forgotten and 3 is
 offered.
 
-The *causes* are the failures that led to the error which ended the attempt. A *terminal* failure must not be retried
-automatically. An operation is *withdrawn* if its caller stopped waiting for it. *Hosted* code runs in a `ctx.host`,
-where positions say nothing about order, so times and event numbers are compared instead. Nothing here changes the
-history.
+`plan_retry` chooses the failures to repeat. `_plan` adds their dependents, and divides these into offered and
+forgotten. Nothing here changes the history. Both work on a `SagaOutline` (`saga_outline.py`), whose `history` has one
+operation for each saga (or *block*) that has rolled back.
 
-The plan is made on a `SagaOutline`, in which a saga that has rolled back is one operation. A position is *pinned* if it
-must stay for a saga's sake, although it may be a dependent.
+- The *causes* are the failures that led to the error which ended the attempt.
+- A *terminal* failure must not be retried automatically.
+- *Hosted* code runs in a `ctx.host`, where positions say nothing about order, so times and event numbers are compared.
+- An operation is *withdrawn* if hosted code stopped waiting for it.
+- A branch is *stopped* when its group ends it, as after another branch's failure. What it calls then is its *cleanup*.
+- A position is *pinned* if it must stay for a saga's sake, although it may be a dependent.
 """
 
 from __future__ import annotations
@@ -64,15 +67,19 @@ def plan_retry(history: History, causes: Sequence[str], *, is_automatic: bool = 
     """
     sagas = SagaOutline(history)
     failures = _unhandled_failures(sagas.history, causes) | sagas.failures(causes)
-    repeats = _failures_to_repeat(sagas.history, failures, sagas.collapse_causes(causes), is_automatic=is_automatic)
-    if repeats is None:
+    # `collapse_causes` replaces a cause inside a rolled-back saga with that saga. None means that all causes are
+    # terminal.
+    failures_to_repeat = _failures_to_repeat(
+        sagas.history, failures, sagas.collapse_causes(causes), is_automatic=is_automatic
+    )
+    if failures_to_repeat is None:
         return RetryPlan()
     # Sagas also begin again if they are a cause and were stopped, or if a cancel or timeout rolled them back.
     stopped_sagas = filter(sagas.was_stopped, causes)
-    repeatable = _without(
-        [*repeats, *stopped_sagas, *sagas.interrupted_blocks()], sagas.unrepeatable_failures(failures)
+    to_repeat = _without(
+        [*failures_to_repeat, *stopped_sagas, *sagas.interrupted_blocks()], sagas.unrepeatable_failures(failures)
     )
-    return _plan(sagas, repeatable, failures, is_automatic=is_automatic)
+    return _plan(sagas, to_repeat, failures, is_automatic=is_automatic)
 
 
 def plan_after_interruption(history: History, *, is_automatic: bool = False) -> RetryPlan:
@@ -99,6 +106,7 @@ def _plan(
         is_automatic: whether the retry policy starts the retry, and not a person.
     """
     history = sagas.history
+    # An ordered set. It also has the sagas that one of these failures may have stopped in a parallel branch.
     repeats = dict.fromkeys((*to_repeat, *sagas.stopped_by(to_repeat)))
     cleanup = _cleanup_after(history, repeats)
     pinned = sagas.pinned_positions(repeats, cleanup)
@@ -112,6 +120,7 @@ def _plan(
 
     offered = _without(reusable, outdated)
     forgotten = _without([*repeats, *dependents, *withdrawn.children, *outdated], offered)
+    # `expanded` adds the positions inside the rolled-back sagas, which the outline has left out.
     return RetryPlan(sagas.expanded(forgotten), offered, _cut_off_steps(history, forgotten))
 
 
@@ -179,6 +188,8 @@ def _failures_to_repeat(
         if causes and failures.keys().isdisjoint(causes):
             return None
         causes = [cause for cause in causes if cause in failures]
+    # That is the causes, and the failures that ended other branches of their groups. Without causes, it is every
+    # failure that ended a branch. A failure that the code has handled otherwise stays, and is replayed.
     return dict.fromkeys(failures_to_retry(history.recorded, failures, causes))
 
 
@@ -291,6 +302,7 @@ def _reusable_dependents(
     sagas: SagaOutline, dependents: Mapping[str, Recorded], failures: Iterable[str], *, is_automatic: bool
 ) -> list[str]:
     """Return the positions of the dependents to offer for reuse. The retry executes the others again."""
+    # The dependents that follow a failure in its own branch or after its group, and not just in time.
     after_failures = set(downstream_of(dependents, failures))
     reusable = []
     for position, record in dependents.items():
@@ -321,6 +333,7 @@ def _unread_messages(history: History, leaving: Set[str]) -> list[str]:
     if not unread:
         return []
     reached = last_operation_by_branch(history.recorded.keys() - leaving)
+    # Keep a wait in place if its branch has a later operation that keeps its position.
     return [position for position in unread if not is_past(reached, next_position(position))]
 
 
