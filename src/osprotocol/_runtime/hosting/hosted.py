@@ -113,7 +113,6 @@ class _StopCause(NamedTuple):
 class Hosted:
     """One call of `ctx.host`: the code's tasks, and the operations that they have called.
 
-
     The interpreter knows this class only as the protocol `HostedCode` (`core/branches.py`).
 
     Attributes:
@@ -631,8 +630,8 @@ class Hosted:
 
         Args:
             activity_count: `_activity_count` when the quiet time began.
-            iterations: how many iterations of the event loop have passed since `_QUIET_S` ended. Time alone proves nothing,
-                because a busy loop may not have run the code's tasks.
+            iterations: how many iterations of the event loop have passed since `_QUIET_S` ended. Time alone proves
+                nothing, because a busy loop may not have run the code's tasks.
         """
         attempt = self.attempt
         self._cancel_idle_check()

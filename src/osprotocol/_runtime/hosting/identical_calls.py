@@ -13,7 +13,7 @@ item. For example, if task A asked about "x" and task B about "y", and in the re
 label.
 
 A *record* here is such an `IdenticalCall`, and a call *claims* it by taking its label. A task's *own* record is the one
-with its id and turn. In a retry, a record is either *kept*, so that the code must make its call again, or only reusable.
+with its id and turn. In a retry, a record is *kept* if the code must make its call again, and otherwise only reusable.
 
 A wrong label gives a task the outcome of another task's call. `MixedUpError` stops the run if a later call reveals
 that. A missed label leaves a record unclaimed, which is a mismatch in a replay, and repeats the call in a retry.

@@ -37,7 +37,7 @@ from osprotocol.workflow import StepDefinition, Workflow
 
 
 class RunCall(OperationCall):
-    """A call that starts a run of a workflow or task. `OperationCall` (`calls/describe.py`) documents its other methods.
+    """A call that starts a run of a workflow or task. `OperationCall` (`calls/describe.py`) documents its hooks.
 
     Args:
         attempt: the attempt whose code makes the call.

@@ -8,6 +8,7 @@ The parent's journal has two records for a child: ``child.started``, which is co
     at this position, only started                       the call *adopts* that run: it waits for it, and starts none
     reusable from an earlier attempt, with an outcome    the outcome is reused
     reusable, only started                               a new child *continues* that run, and keeps its completed steps
+                                                         (`_find_earlier_run` has the exception)
     none                                                 a new child starts
 
 While the branch waits, the child's end arrives at `_ChildCall.deliver_if_ended`. `deliver` passes the outcome to the

@@ -8,8 +8,8 @@ running step and clean up. The group waits for that, so no stopped work runs bes
 `_runtime/core/groups.py` implements the stop: the user's code in a stopped branch gets one `CancelledError`, and a
 branch that is a single operation ends with `BranchStopped`. A *race* is a `ctx.first`.
 
-`FanOut.run` starts the branches, and waits in `_join`. Each branch executes `_run_branch`, which ends in `_on_end`. That
-starts the next branch under `max_concurrency`, and resumes `run` after the last.
+`FanOut.run` starts the branches, and waits in `_join`. Each branch executes `_run_branch`, which ends in `_on_end`.
+That starts the next branch under `max_concurrency`, and resumes `run` after the last.
 """
 
 from __future__ import annotations

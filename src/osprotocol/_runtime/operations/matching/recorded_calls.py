@@ -206,7 +206,8 @@ async def record_reused(attempt: Attempt, branch: Branch, position: str, reused:
     If the record has no outcome, nothing is written.
     """
     if attempt.caller.generated_values is not None:
-        # Matching tracks which UUIDs and random numbers the reused calls have depended on.
+        # A repeated call can confirm that the code has seen the same UUIDs and random numbers as in the earlier
+        # attempt.
         attempt.caller.generated_values.note_reuse(position, reused)
     if reused.completed is None:
         return

@@ -3,8 +3,8 @@
 `ask.py` replays, reuses or opens the request. This module adds what is special about an approval. It may show a
 *payload*, which approvers can change if the code passes ``edit=``; the code then receives the approved value.
 
-The *rules* are the options that say who decides, and until when. With *four eyes*, whoever edits the payload cannot
-approve it alone. An approval is *denied* if it has ended without being granted, by a rejection or otherwise.
+The *rules* are the options that say who decides, and until when. With *four eyes*, the run's starters cannot vote, and
+an edited payload needs a second approver. An approval is *denied* if it was rejected, or has expired unapproved.
 
 A deploy may change who has to approve. What happens to an existing decision depends on whether the journal has its
 outcome, on which code may have acted:

@@ -2,8 +2,8 @@
 
 Each of these operations opens a *request*, a stored question that stays open while the run is parked. A subclass of
 `RequestCall` says what is asked and what an answer means, and `ask` does the rest. The *outcome* is the JSON of the
-answer or expiry as the journal stores it. The *record* is what the journal has of a request, and a `RequestState` is its
-row in the store, which people's answers change. So a request can be closed before its record has an outcome.
+answer or expiry as the journal stores it. The *record* is what the journal has of a request, and a `RequestState` is
+its row in the store, which people's answers change. So a request can be closed before its record has an outcome.
 
 `_outcome_of` tries, in order: replay the recorded outcome, reuse that of an earlier attempt, and wait. Before the wait,
 `_find_earlier_request` decides whether a request has to be opened. `_AnswerWait` opens it and delivers the answer.
