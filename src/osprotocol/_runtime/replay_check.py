@@ -144,7 +144,7 @@ class ReplayCheck(Attempt):
         self.eviction.leave(None)
 
     def has_ended(self, error: BaseException | None, result: Any) -> None:
-        """Handle the end of the workflow's function, and wake `finish`."""
+        """Handle the end of the workflow's function, and wake `finish`. Unwound code has no ending to check."""
         if not self.claim.is_over:
             self.claim.move("end")
             self._check_ending(error)

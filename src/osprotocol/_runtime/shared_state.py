@@ -146,7 +146,7 @@ class SharedState:
 
     @property
     def is_contended(self) -> bool:
-        """Whether steps have run concurrently, and the next record will have changes."""
+        """Whether steps have overlapped and changes await a record, so that earlier outcomes must go first."""
         return self._has_overlap and bool(self._observations)
 
     def _extent_of(self, is_data_by_id: dict[int, bool], instance: Any) -> Extent:
@@ -340,8 +340,8 @@ class SharedState:
                         location = [path_of(self._last_snapshot.node_of(holder)), _changed_keys(difference)]
                         record.setdefault("doubts", {}).setdefault(step, []).append(location)
 
-    def _check_repetition(self, step: str, step_name: str) -> None:
-        """Warn if a repeated step has changed something that its interrupted try may have changed already."""
+    def _check_repetition(self, step: str, name: str) -> None:
+        """Warn if a repeated step, called `name`, has changed what its interrupted try may have changed already."""
         doubts = self._doubts_by_step.pop(step, [])
         at_restart = self._restart_snapshot_by_step.pop(step, None)
         if at_restart is None:
@@ -350,7 +350,7 @@ class SharedState:
             keys = set(_changed_keys(difference))
             if any(doubt.holder is difference.node.holder and keys & set(doubt.keys) for doubt in doubts):
                 self._warn(
-                    f"step {step_name!r} was interrupted and has run again, so it may have changed {difference.node.name} "
+                    f"step {name!r} was interrupted and has run again, so it may have changed {difference.node.name} "
                     "twice: its first try ran beside another step, in a thread or task whose changes cannot be told "
                     "from that step's",
                 )

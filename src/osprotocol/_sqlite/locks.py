@@ -286,7 +286,7 @@ class PosixLocks(FileLocks):
         return super().is_anyone_writing() or _is_taken(self._shm_fd, _SQLITE_WRITE_LOCK_BYTE)
 
     def signal_commit(self) -> None:
-        """Touch the write-ahead log, which other stores watch. It is the only one of the three files without locks."""
+        """Touch the log, which other stores watch. Touching the other two files could drop SQLite's locks."""
         if self._store_count == 1 and monotonic_s() < self._alone_until_s:
             return
         try:

@@ -3,6 +3,9 @@
 The records form a *hash chain*: each record's hash covers the previous hash, so changing or removing a record breaks
 all later ones. The data of a run must still be deletable. So the details that may contain it (the record's *text*) are
 stored in the table ``audit_texts`` and deleted with the run, and the chain has only their digest.
+
+`Transaction.apply` stages the result of `audit_record_of` for each command, and the commit calls `append_to_chain`.
+`first_tampered_record` verifies the log, and `entry_of_row` reads a record for display.
 """
 
 from __future__ import annotations
@@ -28,7 +31,10 @@ LOCAL = "local"
 _MAX_LISTED_CHANGES = 20
 """How many of the changed fields of an edit a record lists."""
 _ERASABLE = ("reason", "changes")
-"""The keys of the details that can hold a run's data, and so make up the record's text."""
+"""The keys of the details that can hold a run's data, and so make up the record's text.
+
+`split_text` also spells them out in its quick search, so add a new key there too.
+"""
 _TEXT_DIGEST = "textDigest"
 """The key in a record's details that has the digest of its text."""
 
@@ -103,6 +109,7 @@ def audit_record_of(
 
 def _detail(command: c.Command, request: RequestState | None) -> dict[str, object]:
     """Return the facts about a command that its record keeps, without those that are None."""
+    # `seen` is the digest of the request as the person saw it.
     detail: dict[str, object] = {}
     match command:
         case c.Start():
@@ -126,15 +133,18 @@ def _detail(command: c.Command, request: RequestState | None) -> dict[str, objec
             pass
     if request is not None and isinstance(command, c.Vote | c.Respond):
         detail |= {"digest": request.digest, "revision": request.revision, "outcome": request.status}
+        # The last response is the one that this command has added.
         detail["onBehalfOf"] = decode(request.responses)[-1].get("onBehalfOf")
     return {name: value for name, value in detail.items() if value is not None}
 
 
 def _edit_detail(command: c.Command, request: RequestState | None, before: RunState | None) -> dict[str, object]:
     """Return the details that list what a vote changed in a request's payload; empty if it changed nothing."""
+    # A vote's `value` is the edited payload.
     if not isinstance(command, c.Vote) or command.value is None or request is None or before is None:
         return {}
     earlier = next((candidate for candidate in before.requests if candidate.id == request.id), request)
+    # The third argument marks the secret fields, whose values the changes must not show.
     changes = changes_between(
         decode(payload_of(earlier)),
         decode(payload_of(request)),
@@ -213,6 +223,7 @@ def first_tampered_record(rows_of: Callable[[str], Iterable[tuple[Any, ...]]]) -
     Args:
         rows_of: iterates over the rows of a named query.
     """
+    # The chain and the texts are checked separately, because the chain has only the digests of the texts.
     first_numbers = _first_break(rows_of("whole_audit")), _first_tampered_text(rows_of("whole_audit_texts"))
     return min((number for number in first_numbers if number is not None), default=None)
 
@@ -229,7 +240,7 @@ def _first_tampered_text(rows: Iterable[tuple[Any, ...]]) -> int | None:
             if is_tampered:
                 return int(number)
     except (UnicodeDecodeError, CorruptDatabaseError):
-        return int(number) + 1  # a later row has bytes that are not valid text
+        return int(number) + 1  # a row after `number` is not valid text; this is the lowest that it can be
     return None
 
 

@@ -3,6 +3,9 @@
 A *watcher* (`WriteWatcher`) is a file descriptor that becomes readable when another process commits, which is called a
 *signal*. On PostgreSQL the watcher is *exact*: every commit is signaled. On SQLite a commit may lack its signal,
 because its writer is an older release or has died, so the feed also has to poll while anyone writes.
+
+`_engine/change_router.py` owns the feed, and calls `ensure_active` when something begins to need changes. The timer
+(`_poll`) and the watcher (`_on_signal`) both lead to `_deliver`, which reads the changes with `Store.poll`.
 """
 
 from __future__ import annotations
@@ -20,8 +23,10 @@ _POLL_S = 0.025
 _RETRY_S = 0.001
 """The delay before another try if a signaled commit cannot be read, as while this process is committing."""
 _WAKE_DELAY_S = 0.005
-"""The delay before a store is made to listen. Code that only starts a run has dropped the run's handle by then, and so
-needs no listening connection."""
+"""The delay before a resting store is woken.
+
+Code that only starts a run has dropped the run's handle (its `Execution`) by then, and so needs no changes.
+"""
 _MAX_IRRELEVANT_SIGNALS = 8
 """After this many signals in a row that brought nothing for this process, the feed ignores signals and only polls.
 
@@ -43,6 +48,9 @@ class ChangeFeed:
 
     Independently of that, the feed *listens* (`_is_listening`) while the watcher's descriptor is registered with the
     event loop. A polling feed stops listening while signals would only waste time.
+
+    The *store's* listening is another matter. A PostgreSQL store *rests* (`is_resting`) when it has stopped following
+    its server's commits, and `_wake_store` makes it follow them again.
 
     Args:
         store: the store to read from.
@@ -67,6 +75,7 @@ class ChangeFeed:
         self._is_stopped = False
         self._watcher = watch
         self._is_exact = watch is not None and watch.is_exact
+        # With an exact watcher, the feed polls only until it can read, and then sleeps.
         self._poll_interval_s = _RETRY_S if self._is_exact else _POLL_S
         self._errors = ErrorLog()
         self._is_asleep = False
@@ -78,7 +87,7 @@ class ChangeFeed:
         self._loop = asyncio.get_running_loop()
 
     def ensure_active(self) -> None:
-        """Activate the feed if anything needs changes, and wake a store that has stopped listening to its server."""
+        """Activate the feed if anything needs changes, and arrange to wake the store if it rests."""
         if self._is_stopped:
             return
         change_filter = self._store.change_filter
@@ -97,7 +106,7 @@ class ChangeFeed:
             self._set_listening(True)
 
     def _wake_store(self) -> None:
-        """Make the store listen to its server, if anything is still waiting for changes."""
+        """Make the store follow its server's commits, if anything is still waiting for changes."""
         self._wake_timer = None
         self.release_dropped()
         if self._store.change_filter.is_waiting():
@@ -126,11 +135,11 @@ class ChangeFeed:
 
         counters = self._store.counters
         commits, external_commits = counters.commits, counters.external_commits
-        has_committed = commits != self._commits
-        has_anyone_committed = has_committed or external_commits != self._external_commits
+        has_committed_here = commits != self._commits
+        has_anyone_committed = has_committed_here or external_commits != self._external_commits
         self._commits = commits
         self._external_commits = external_commits
-        if could_read and not has_committed:
+        if could_read and not has_committed_here:
             self._irrelevant_signals = 0  # The next signals are probably not this process's own.
 
         if self._is_stopped or not self._store.change_filter.is_interested():
@@ -150,6 +159,7 @@ class ChangeFeed:
     def _try_to_sleep(self) -> bool:
         """Enter the state *asleep* if the watcher can signal every write from now on, and return whether it can."""
         watch = self._watcher
+        # `report_writes(True)` makes any write to the log a signal, even from a writer that never signals its commit.
         if watch is None or not watch.report_writes(True):
             return False
         watch.drain()
@@ -169,7 +179,8 @@ class ChangeFeed:
         if changes is None:
             return False
         store = self._store
-        # Ready runs or changes of watched runs show that the signals are worth reacting to.
+        # Ready runs or changes of watched runs show that the signals are worth reacting to. `is_served=False` keeps a
+        # run from counting merely because its workflow declares a callback.
         if not self._is_exact and (
             store.work_hints.ready_count or store.change_filter.filter_watched(set(changes), is_served=False)
         ):

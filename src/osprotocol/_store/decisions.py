@@ -1,11 +1,14 @@
 """Keeps people's decisions from being lost when the code does not act on them.
 
 A rejection must outlast retries. Otherwise a retry would ask again, and a timeout with ``auto_approve`` could approve
-what a person has rejected. So an approval that repeats a rejected one gets a *veto*: a note in its message that says
-who rejected it, and that only a vote can approve it.
+what a person has rejected. So `open_approval` gives an approval that repeats a rejected one a *veto*: a note in its
+message that says who rejected it, and that only a vote can approve it.
 
-An answer may also come too late, when the code no longer waits for it. The request and the run's log then get a note,
-so that nobody believes that the answer took effect.
+An answer may also come too late, when the code no longer waits for it. `note_unused` then puts a note on the request
+and in the run's log, so that nobody believes that the answer took effect.
+
+Both notes are parts of `RequestState.message`, which `_lifecycle/notices.py` writes and parses. A `key` is a run's key.
+An *earlier try* here is an earlier attempt or run that did the same work, not the try of a step.
 """
 
 from __future__ import annotations
@@ -52,6 +55,8 @@ def open_approval(
     """
     positions = () if command.position is None else (command.position, *earlier_positions(key, command.position))
     for run in _earlier_tries(transaction, transaction.state(key), earlier_positions):
+        # The query returns the run's rejected requests, and the unapproved ones that have a veto. Take the newest
+        # first.
         for earlier in map(RequestState._make, reversed(transaction.rows("vetoes_of_run", run, LIKE_VETO))):
             is_same = earlier.prompt == command.prompt or earlier.position in positions
             if is_same and not is_kept(earlier.id) and _is_current(transaction, earlier):
@@ -77,7 +82,10 @@ def _earlier_tries(transaction: Transaction, state: RunState, earlier_positions:
 
 
 def _is_current(transaction: Transaction, request: RequestState) -> bool:
-    """Return whether a request is a gate (opened from outside the code), or belongs to its run's last chapter."""
+    """Return whether a rejection still counts: its request is in its run's last chapter, or has no position.
+
+    A request without a position was opened from outside the code.
+    """
     if request.position is None:
         return True
     # A request's id ends in the number of the event that opened it, and `chapter` is the chapter's first event.
@@ -90,6 +98,7 @@ def _is_current(transaction: Transaction, request: RequestState) -> bool:
 def _veto_text(request: RequestState) -> str | None:
     """Return the message for an approval that repeats `request`, which was rejected or has a veto itself."""
     if request.status != "rejected":
+        # Keep the message with its veto, but drop any problem that it reports.
         return with_problem(request.message, None)
     rejections = [vote for vote in decode(request.responses) if not vote["approved"]]
     names = ", ".join(vote["by"] for vote in rejections)
@@ -102,6 +111,7 @@ def has_veto(transaction: Transaction, key: int) -> bool:
 
     That is a rejected request with ``auto_approve``, or a request that already has a veto.
     """
+    # These are the keys of the run and all its descendants.
     family = transaction.keys("family", key)
     transaction.prefetch("requests_of_run", ((run,) for run in family))
     return any(_causes_veto(request) for run in family for request in transaction.requests(run))
@@ -114,7 +124,7 @@ def _causes_veto(request: RequestState) -> bool:
 
 
 def requests_in(events: Iterable[Event]) -> dict[str, bool]:
-    """Return whether the code has received the outcome of each request in a chapter's events, by request id."""
+    """Return the ids of the requests in a chapter's events, each with whether the code has received its outcome."""
     is_read_by_id: dict[str, bool] = {}
     id_by_position: dict[str | None, str] = {}
     for event in events:
@@ -172,7 +182,7 @@ def withdraw_request(transaction: Transaction, key: int, command: c.Withdraw) ->
 
 
 def note_unread_answers(transaction: Transaction, ended: Sequence[RunState]) -> None:
-    """Call `note_unused` for each answer that the given runs have not read before they ended."""
+    """Call `note_unused` for each answer that the `ended` runs had not read when they ended."""
     transaction.prefetch("requests_of_run", ((state.key,) for state in ended))
     transaction.for_each(_note_unread_answers_of, ended)
 

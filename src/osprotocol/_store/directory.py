@@ -1,12 +1,16 @@
 """Looks up users, and gathers the facts about them that decide who may answer a request.
 
-The rules themselves are in `_lifecycle/eligibility.py` and do no I/O, so this module reads what they need into an
-`Eligibility`. A request can name a user by the user's name or by the *address* (email) of their single sign-on account.
-A person need not be a user: whoever opens the database directly can answer under any name.
+The rules themselves are in `_lifecycle/eligibility.py` and do no I/O, so `eligibility_of` reads what they need into an
+`Eligibility`.
 
-A *deputy* answers for a user who is away. A *starter* is someone who started, retried or forked the run. A *voter slot*
-is one approver's right to give one answer. `identity` normalizes a name for storage, and `name_key` also removes
-invisible characters.
+- A *person* is any name that answers. A *user* is a row of ``users``. Whoever opens the database directly can answer
+  under any name, and need not be a user.
+- A request can name a user by name, or by the *address* (email) of their single sign-on account, `UserInfo.account`.
+- A *deputy* answers for a user who is away. A *starter* is someone who started, retried or forked the run.
+- A *voter slot* is one approver's right to give one answer.
+
+Names are compared in three forms. `identity` normalizes a name for storage. `name_key` also removes invisible
+characters, and a variable called `key` holds that form. `Eligibility.key` also maps an address to its user's key.
 """
 
 from __future__ import annotations
@@ -63,7 +67,7 @@ def user_of_row(row: tuple[Any, ...]) -> UserInfo:
 
 
 def find_user(query: Query, name: str) -> tuple[int, UserInfo]:
-    """Return the row's key and the user with a name.
+    """Return the row key and the `UserInfo` of the user with this name. Unlike in `resolve_user`, no address counts.
 
     Raises:
         UserNotFoundError: no user has that name.
@@ -80,13 +84,20 @@ def resolve_user(query: Query, name: str) -> UserInfo | None:
     A user's name takes precedence over an account's address, and that over a former address. Invisible characters are
     ignored, but an exact match is preferred.
     """
-    plain = name_key(name)
-    exact = identity(name) if name.isprintable() else plain
-    candidates = [user_of_row(row) for row in query("users_called", exact, plain, FORMER_ADDRESS_PREFIX + plain)]
+    visible_name = name_key(name)
+    exact_name = identity(name) if name.isprintable() else visible_name
+    candidates = [
+        user_of_row(row)
+        for row in query("users_called", exact_name, visible_name, FORMER_ADDRESS_PREFIX + visible_name)
+    ]
 
     def rank(user: UserInfo) -> tuple[bool, bool, bool]:
-        """Return which of the three kinds of match a user has, the best kind first."""
-        return identity(user.name) == exact, identity(user.name) == plain, user.account in (exact, plain)
+        """Return how a user matches, the best way first. A match by a former address is all False."""
+        return (
+            identity(user.name) == exact_name,
+            identity(user.name) == visible_name,
+            user.account in (exact_name, visible_name),
+        )
 
     return max(candidates, key=rank, default=None)
 
@@ -97,6 +108,7 @@ def eligibility_queries(person: str, now: int) -> list[tuple[str, tuple[object, 
     return [
         ("users_called", (identity(person), key, FORMER_ADDRESS_PREFIX + key)),
         ("find_setting", (OTHER_ADDRESSES_PREFIX + identity(person),)),
+        # The absent users whose deputy the person is.
         ("covered_by", (person, now)),
     ]
 
@@ -169,6 +181,7 @@ def eligibility_of(
     rules = list(_readable_rules(request_list))
     user_by_name = {name: resolve_user(query, name) for name in dict.fromkeys((person, *others))}
     user = user_by_name[person]
+    # Skip the cache if none of these people is a user.
     if any(user_by_name.values()):
         query = cache(query)  # Each user's addresses are looked up several times below.
 
@@ -183,6 +196,7 @@ def eligibility_of(
     # Then add the people on whose behalf they may answer. That is possible only if a request names its approvers.
     absent: list[str] = []
     if any(request.approvers != "[]" for request in request_list):
+        # `handed` has a request's delegations and reassignments.
         delegations = [delegation for rule in rules for delegation in rule.handed]
         delegators = [delegation.by for delegation in delegations if own_facts.key(delegation.to) in people_keys]
         if user is not None:
@@ -192,6 +206,7 @@ def eligibility_of(
     return _eligibility_of_users(query, user_by_name, workflow)._replace(
         deputy_for=frozenset(map(name_key, absent)),
         no_self_approval=no_self_approval,
+        # Old releases only: a user of release 0.1 may have a name that begins with "@", like a group.
         is_at_user=user is not None and is_group(user.name),
     )
 
@@ -223,6 +238,7 @@ def _eligibility_of_users(
             denial_by_key[key] = DenialReason.OTHER_WORKFLOW
     return Eligibility(
         memberships=frozenset(memberships),
+        # This field also has the users who lack the role or are limited to other workflows.
         disabled=frozenset(unable),
         # A user's name is no alias, even if it is also the address of another user.
         aliases=frozenset((address, key) for address, key in key_by_address.items() if address not in user_by_key),
@@ -252,6 +268,7 @@ def _readable_rules(requests: Iterable[RequestState]) -> Iterator[Rules]:
 def may_answer(request: RequestState, person: str, eligibility: Eligibility) -> bool:
     """Return whether a person may answer a request now; for a closed request, whether they could have."""
     if request.status != "open":
+        # Ignore the answers that were given, since a person who has answered may not answer again.
         request = request._replace(responses="[]")
     try:
         return isinstance(voter_slot_of(request, person, eligibility), VoterSlot)

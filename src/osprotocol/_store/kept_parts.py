@@ -2,10 +2,11 @@
 
 A *part* is one JSON value that a step streams, such as a chunk of a model's answer. Parts are numbered within their
 run, and a *segment* is a series of consecutive parts of one try. A row of the table ``kept_parts`` has a line of text
-for each of its segments, and is identified by the number of its last part.
+for each of its segments, and is identified by the number of its last part. A `key` is a run's key.
 
-Each commit appends small rows. *Compaction* merges them, and deletes the oldest ones once the run exceeds its size
-limit. A *gap* is the segment that stands for deleted parts, so that readers know that they have missed some.
+`_runtime/core/pools/parts.py` numbers the parts and calls `append`, which adds small rows. It also says when to
+*compact*: to merge rows, and delete the oldest once the run exceeds its size limit. A *gap* is the segment that stands
+for deleted parts, so that a reader of the stream (`_engine/views/stream.py`) knows that it has missed some.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ class Segment(NamedTuple):
         name: the step's name.
         attempt: the number of the step's try.
         data: JSON of the list of parts. Two values are markers, which take one number each: an empty list begins a try,
-            so that readers discard the step's earlier parts, and None ends a try.
+            so that readers discard the step's earlier parts, and None ends a try. A gap has None too.
     """
 
     first: int
@@ -85,8 +86,8 @@ def append(
     """Store segments after the newest event of a run. Do nothing if the claim with that epoch has lost the run.
 
     Returns:
-        With `compacts`, a `Grouped` result that compacts the run's rows after the batch's other operations; otherwise
-        None.
+        With `compacts`, a `Grouped` result (`operations.py`). The store then calls `_compact_all` once, after the
+        batch's other operations, with the keys of all such results. Otherwise None.
     """
     # Lock the run's row, or another process could commit the next event before these rows.
     transaction.execute("hold_run", key)
@@ -108,6 +109,7 @@ def _compact_all(transaction: Transaction, keys: list[int]) -> list[None]:
 
 def _insert(transaction: Transaction, key: int, segments: Sequence[Segment]) -> None:
     text = text_of(segments)
+    # The columns are the run, the row's number, its size in bytes, and its text.
     transaction.execute("keep_parts", key, segments[-1].last, len(text.encode()), text)
 
 
@@ -121,6 +123,7 @@ def _compact(transaction: Transaction, key: int) -> None:
     replaced = [group for group in groups if len(group) > 1]
     if dropped:
         replaced.insert(0, dropped)
+    # Read each group's rows: as many as it has, from its first number on. `for_each` lets the reads share round trips.
     texts_per_group = transaction.for_each(
         lambda item_transaction, group: item_transaction.rows("kept_parts_after", key, group[0] - 1, len(group)),
         replaced,
@@ -136,7 +139,8 @@ def _compact(transaction: Transaction, key: int) -> None:
 def _plan_compaction(rows: Sequence[tuple[Any, ...]]) -> tuple[list[int], list[list[int]]]:
     """Return the numbers of the rows to drop, and those of the other rows in groups that fit into one row each.
 
-    `rows` has the number and the size of each row, oldest first.
+    `rows` has the number and the size of each row, oldest first. For example, with room for 50 kB in all, four rows of
+    15 kB numbered 1 to 4 result in ``([1], [[2, 3], [4]])``.
     """
     excess_bytes = sum(size for _, size in rows) - limits.KEPT_STREAM_BYTES
     group_bytes = MAX_ROW_BYTES  # as if a group were full, so that the first row to keep starts a new one

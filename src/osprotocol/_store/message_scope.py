@@ -1,15 +1,23 @@
 """Decides which stored messages a run can receive, and when a message can be deleted.
 
-A message is sent to a name and a *key*, such as an order number. A message for one particular run has that run's
-`RunState.key_root_id` as its key, which is a run id. A retry of failed work keeps the key of its *source* (the run
-that it was made from), and a fork gets its own. A message is stored with the id of the newest journal row at that time.
-Journal ids are global, and their order survives changes of the clock. A run and all its retries and forks share a
-`RunState.seed`, by which the queries find them. (`RunState.key` is unrelated: it is the number of a run's row.)
-
 A run's *scope* is the set of messages that it can receive: those sent since its work began. For a retry, a fork or a
 child, that is when the first run of the chain or the parent began. A fork can also receive the messages that were sent
-to its source before the fork. The *watermark* is the earliest start of a scope among the runs that can still execute or
-be retried, so no run can receive a message from before it.
+to its *source* (the run that it was made from) before the fork. The module has three jobs:
+
+- `scope_of` finds a scope, for the delivery in `messages.py`.
+- Before it deletes runs, `_engine/runs/retention.py` calls `store_successor_scopes`, and then `erase_messages`.
+- `delete_old_messages` deletes those before the *watermark*: the earliest start of a scope among the runs that can
+  still execute or be retried.
+
+Terms:
+
+- A *message key* is what a message is addressed to, such as an order number. For a message to one run, it is a run id,
+  the run's `key_root_id`. A retry of failed work keeps that of its source, and a fork gets its own. A *run key*,
+  `RunState.key`, is unrelated: it is the number of a run's row.
+- A *journal id* is the global number of a journal row. A message is stored with the newest one, so that its order does
+  not depend on the clock. As an upper bound, `ALL_ROWS` means none.
+- A *successor* is a retry or fork. Its `origin` is JSON that names its source. All runs of a chain share a `seed`, the
+  id of the first, by which the queries find them.
 """
 
 from __future__ import annotations
@@ -129,15 +137,17 @@ class _ScopeFinder:
             return MessageScope(since, tuple(map(BoundedKey._make, inherited)))
         if (source := transaction.find(origin["runId"])) is not None:
             return source
-        # An earlier release has deleted the source without storing the scope, so fall back to the chain's first run.
+        # Old releases only: they deleted a source without storing the scope, so fall back to the chain's first run.
         first = transaction.find(run.seed) or run
         return self._of_first(transaction, first, run.parent or first.parent)
 
-    def _of_first(self, transaction: Transaction | _ReaderAdapter, first: RunState, parent: int | None) -> MessageScope:
+    def _of_first(
+        self, transaction: Transaction | _ReaderAdapter, first: RunState, parent_key: int | None
+    ) -> MessageScope:
         """Return the scope that begins with the first run of a chain, or for a child with its parent's scope."""
-        if parent is None:
+        if parent_key is None:
             return MessageScope(_first_journal_id(transaction, first))
-        return MessageScope(self.of(transaction, transaction.state(parent)).since)
+        return MessageScope(self.of(transaction, transaction.state(parent_key)).since)
 
 
 def _origin(transaction: Transaction | _ReaderAdapter, state: RunState) -> dict[str, Any]:
@@ -147,14 +157,15 @@ def _origin(transaction: Transaction | _ReaderAdapter, state: RunState) -> dict[
     """
     origin: dict[str, Any] = decode(state.origin)
     if _SCOPE_FIELD not in origin:
+        # A cached state may lack that addition, so read the row. Without a row, the state's own origin stands.
         origin = decode(scalar(transaction.rows("origin_of_run", state.key), state.origin))
     return origin
 
 
 def _first_journal_id(transaction: Transaction | _ReaderAdapter, state: RunState) -> int:
     """Return the journal id of a run's first event, or the newest id if the run has not been written yet."""
-    event: int = scalar(transaction.rows("first_event", state.key) or transaction.rows("last_event"))
-    return event
+    journal_id: int = scalar(transaction.rows("first_event", state.key) or transaction.rows("last_event"))
+    return journal_id
 
 
 def store_successor_scopes(transaction: Transaction, deleted: Collection[RunState]) -> None:
@@ -163,16 +174,19 @@ def store_successor_scopes(transaction: Transaction, deleted: Collection[RunStat
     seeds = [(seed,) for seed in {state.seed for state in deleted if state.successor is not None}]
     transaction.prefetch("runs_from_seed", seeds)
     rows = [row for seed in seeds for row in transaction.rows("runs_from_seed", *seed)]
-    remaining = ((key, decode(text)) for key, run_id, text in rows if run_id not in deleted_ids)
-    origin_by_key = {
-        key: origin for key, origin in remaining if origin["runId"] in deleted_ids and _SCOPE_FIELD not in origin
+    remaining = ((run_key, decode(text)) for run_key, run_id, text in rows if run_id not in deleted_ids)
+    origin_by_run_key = {
+        run_key: origin
+        for run_key, origin in remaining
+        if origin["runId"] in deleted_ids and _SCOPE_FIELD not in origin
     }
     finder = _ScopeFinder()
     scopes = transaction.for_each(
-        lambda item_transaction, key: finder.of(item_transaction, item_transaction.state(key)), list(origin_by_key)
+        lambda item_transaction, run_key: finder.of(item_transaction, item_transaction.state(run_key)),
+        list(origin_by_run_key),
     )
-    for (key, origin), scope in zip(origin_by_key.items(), scopes, strict=True):
-        transaction.execute("set_origin", key, encode({**origin, _SCOPE_FIELD: scope.to_stored()}))
+    for (run_key, origin), scope in zip(origin_by_run_key.items(), scopes, strict=True):
+        transaction.execute("set_origin", run_key, encode({**origin, _SCOPE_FIELD: scope.to_stored()}))
     # The deleted runs may have held the watermark back, so have it computed again.
     transaction.execute("forget_setting", _WATERMARK_SETTING)
 
@@ -185,23 +199,26 @@ def erase_messages(transaction: Transaction, deleted: Collection[RunState]) -> N
     """
     message_keys = _message_keys_of(transaction, deleted)
     transaction.prefetch("messages_with_key", ((key,) for key in message_keys))
-    rows_by_key = {key: rows for key in message_keys if (rows := transaction.rows("messages_with_key", key))}
-    if not rows_by_key:
+    rows_by_message_key = {key: rows for key in message_keys if (rows := transaction.rows("messages_with_key", key))}
+    if not rows_by_message_key:
         return
-    unreachable_keys = rows_by_key.keys() - _message_keys_of(transaction, _remaining_relatives(transaction, deleted))
-    is_shared_by_message = {message: is_shared for key in unreachable_keys for message, is_shared in rows_by_key[key]}
-    deleted_keys = {state.key for state in deleted}
-    consumed = set[int]()
-    if any(is_shared_by_message.values()):
-        transaction.prefetch("taken_by", ((key,) for key in deleted_keys))
-        consumed = {message for key in deleted_keys for message, _ in transaction.rows("taken_by", key)}
-    messages = sorted(
-        message for message, is_shared in is_shared_by_message.items() if not is_shared or message in consumed
+    # These are the message keys under which no remaining run receives messages.
+    unreachable_keys = rows_by_message_key.keys() - _message_keys_of(
+        transaction, _remaining_relatives(transaction, deleted)
     )
-    if messages:
-        transaction.execute_many("erase_message", [(message,) for message in messages])
-        # A message holds its large values under its negated number.
-        release_values_of(transaction, [-message for message in messages])
+    is_shared_by_number = {
+        number: is_shared for key in unreachable_keys for number, is_shared in rows_by_message_key[key]
+    }
+    deleted_run_keys = {state.key for state in deleted}
+    consumed = set[int]()
+    if any(is_shared_by_number.values()):
+        transaction.prefetch("taken_by", ((key,) for key in deleted_run_keys))
+        consumed = {number for key in deleted_run_keys for number, _ in transaction.rows("taken_by", key)}
+    numbers = sorted(number for number, is_shared in is_shared_by_number.items() if not is_shared or number in consumed)
+    if numbers:
+        transaction.execute_many("erase_message", [(number,) for number in numbers])
+        # The holder of a large value is a run's key or, to set it apart, a message's negated number.
+        release_values_of(transaction, [-number for number in numbers])
 
 
 def _remaining_relatives(transaction: Transaction, deleted: Collection[RunState]) -> list[RunState]:
@@ -239,6 +256,7 @@ def delete_old_messages(transaction: Transaction) -> Literal["none", "some", "st
         # A fresh watermark of 0 deletes nothing, and keeps other callers from computing it at the same time.
         transaction.execute("put_setting", _WATERMARK_SETTING, encode([0, now]))
         return "stale"
+    # A message must also have been old when the watermark was computed.
     if not transaction.try_execute("forget_messages", min(now, computed_at) - MIN_RETENTION_US, watermark):
         return "none"
     delete_unused_values(transaction, {digest for (digest,) in transaction.rows("delete_uses_of_messages")})
@@ -263,4 +281,5 @@ def _compute_watermark(reader: Reader) -> int:
     """Return the earliest start of a scope among the runs that are unfinished, failed or cancelled."""
     runs = _ReaderAdapter(reader.query, reader.find, lambda key: run_of_row(reader.query("load_run", key)[0]))
     scopes = _ScopeFinder()
+    # The query returns only the top-level runs of those, because a child's scope begins with its parent's.
     return min((scopes.of(runs, runs.state(key)).since for (key,) in reader.rows("retryable_roots")), default=ALL_ROWS)

@@ -1,20 +1,22 @@
 """Stores the messages that are sent to runs from outside, and delivers them to the runs that wait.
 
-A message has a *topic*, which is its name and its key, and a *number*, which is the key of its row. A *wait* is an open
-request of a run for a topic. Either may come first: a new message goes to the open waits, and a new wait gets the
-oldest stored message that its run can receive and has not *consumed* (table ``taken``). Both lock the topic, so they
-cannot miss each other. A *shared* message is for any run that waits for its key. A message for one run has that run's
-`RunState.key_root_id` as its key.
+A *wait* is an open request of a run for a *topic*, which is a message's name and its *message key*. Either may come
+first. `send` gives a new message to the open waits, and `wait_for` gives a new wait the oldest stored message that its
+run can receive (`message_scope.py`) and has not consumed. Both lock the topic, so they cannot miss each other, and both
+end in `_deliver`. `_engine/messenger.py` sends, and `_runtime/operations/requests/inputs.py` waits.
 
-A *call* is a message to one run whose sender waits for an answer, which is stored in the message's row. A *repetition*
-is a message with the same topic and id as an earlier one, and is ignored.
+- A *shared* message is for any run that waits for its message key. A message for one run has that run's `key_root_id`
+  as its message key.
+- A message's *number* is the key of its row, and its optional *id* comes from the sender. A *repetition* has the same
+  topic and id as an earlier message, and is ignored.
+- A run *consumes* a message when a row of the table ``taken`` says so. To *put back* is to make it unread again.
+- A *call* is a message to one run whose sender waits for an answer, which is stored in the message's row.
+- A *journal id* is the global number of a journal row, and orders messages and runs without a clock. As an upper bound,
+  `ALL_ROWS` means none.
 
-`message_scope.py` decides which stored messages a run can receive. A *journal id* is the global number of a row of the
-journal, and orders messages and runs without a clock. `Transaction.keep_staged` makes the changes so far survive an
-error later in the same operation.
-
-Here, a parameter `key` is a run's key, `by` is the sender's name, and `actor` is the person for whom a server acts, if
-any. A message holds its large values under its negated number, which sets it apart from a run.
+A parameter `key` is a run's key, `by` is the sender's name, and `actor` is the person for whom a server acts, if any.
+`expect_read` only lets a later query share a round trip. `keep_staged` makes the changes so far survive a later error
+in the same operation. A message holds its large values under its negated number, to set it apart from a run.
 """
 
 from __future__ import annotations
@@ -54,6 +56,7 @@ def send(transaction: Transaction, message: Message, by: str, actor: Acting | No
 
     A repetition changes nothing, and returns 0.
     """
+    # This raises if the ``Idempotency-Key`` of the HTTP request has been used before.
     transaction.check_reply_key(actor)
     if message.id is not None:
         transaction.expect_read(
@@ -108,8 +111,8 @@ class _Topic(NamedTuple):
 def _sent_as_values(message: Message) -> tuple[str, str]:
     """Return the two values that the unique column ``sent_as`` can have for a message with an id.
 
-    Earlier releases write the first value, and recognize a repetition by it. It lacks the message's key, so the second
-    value is stored when a message with another key already has the first.
+    The first is the one by which earlier releases recognize a repetition, and lacks the message key. So the query
+    ``add_message`` stores the second if a message with another message key already has the first.
     """
     return encode([message.name, message.id]), digest(encode([message.name, message.key, message.id]).encode())
 
@@ -138,6 +141,7 @@ def send_to(transaction: Transaction, key: int, message: Message, by: str, actor
         raise error
     waiting = [wait for wait in state.requests if wait.is_open and wait.topic == topic_of(message.name, message.key)]
     problems_per_wait = [_schema_problems(wait, message.value) for wait in waiting]
+    # Reject the value only if the run waits for it and it fits none of those waits.
     if problems_per_wait and all(problems_per_wait):
         raise InvalidAnswerError(state.id, waiting[0].id, problems_per_wait[0])
     # `send` checks only the run's own key, but a fork also inherits the messages of its source.
@@ -167,8 +171,8 @@ def send_call(
     for number, _, journal_id in transaction.rows("sent_call", *_sent_as_values(call), topic):
         if journal_id >= 0:  # Erasing a message makes its journal id negative.
             return number, False
-        # This call was erased, but release 0.3.0 kept its id when it deleted an earlier run with the same run id. Free
-        # the id.
+        # Old releases only: this call was erased, but 0.3.0 kept its id when it deleted an earlier run with the same
+        # run id. Free the id.
         transaction.execute("withdraw_message", number)
     if state.is_final:
         return None, False
@@ -205,6 +209,7 @@ def withdraw_call(transaction: Transaction, key: int, name: str, number: int) ->
     """
     state = transaction.state(key)
     transaction.lock(topic_of(name + calls.SUFFIX, state.key_root_id))
+    # All runs of a chain of retries and forks share a seed.
     runs = {key, *transaction.keys("runs_from_or_of_seed", state.seed)}
     if any(_has_received(transaction, run, number) for run in runs):
         return False
@@ -231,8 +236,8 @@ def _is_repetition(transaction: Transaction, state: RunState, message: Message) 
     """Return whether a message with this id was sent to a run, or to one whose messages it inherits."""
     if message.id is None:
         return False
-    sources = ((state.key_root_id, ALL_ROWS), *scope_of(transaction, state).inherited)
-    return any(_was_sent(transaction, message._replace(key=source), until) for source, until in sources)
+    bounded_keys = ((state.key_root_id, ALL_ROWS), *scope_of(transaction, state).inherited)
+    return any(_was_sent(transaction, message._replace(key=message_key), until) for message_key, until in bounded_keys)
 
 
 def wait_for(transaction: Transaction, key: int, command: c.OpenRequest, after: int, *, is_first: bool) -> bool:
@@ -291,8 +296,9 @@ def skip_invalid(transaction: Transaction, key: int, request: RequestState, comm
     transaction.lock(request.topic)
     transaction.apply(key, command)
     transaction.keep_staged()
-    for message in transaction.keys("taken_at", key, request.position):
-        _skip_message(transaction, request, message, command.message)
+    # Despite its name, `command.message` is the text that says why the value is invalid.
+    for number in transaction.keys("taken_at", key, request.position):
+        _skip_message(transaction, request, number, command.message)
     state = transaction.state(key, request.id)
     _deliver_next(transaction, state, next(reopened for reopened in state.requests if reopened.id == request.id))
 
@@ -331,6 +337,7 @@ def log_unread(transaction: Transaction) -> None:
     cut_short = []
     for key in ended_by_key:
         state = ended_by_key[key]
+        # Attempt 0 means that the run never began.
         if state.attempt and (state.status is not RunStatus.COMPLETED or state.attempt > 1 or state.chapter > 1):
             cut_short.append(state)
     if cut_short:
@@ -369,9 +376,9 @@ def _unread_queries(transaction: Transaction, state: RunState) -> Iterator[tuple
     own_key = state.key_root_id
     awaited_topics = {topic for (topic,) in transaction.rows("topics_of_run", state.key)}
     for awaited_key in {own_key, *(_Topic.parse(topic).key for topic in awaited_topics)}:
-        for key, until in scope.keys(state, awaited_key):
+        for message_key, until in scope.keys(state, awaited_key):
             # A topic is stored as ["name","key"], and the query matches the text from the comma on.
-            topic_suffix = f",{encode(key)}]"
+            topic_suffix = f",{encode(message_key)}]"
             counted_topics = None if awaited_key == own_key else awaited_topics
             yield (topic_suffix, scope.since, until, state.key), counted_topics
 
@@ -381,14 +388,16 @@ def _deliver_next(transaction: Transaction, state: RunState, request: RequestSta
     name, awaited_key = decode(request.topic)
     # Messages after one that the run has consumed are in its scope, so only a retry or fork needs to read the scope.
     scope = MessageScope(since=0) if after and state.origin is None else scope_of(transaction, state)
-    for key, until in scope.keys(state, awaited_key):
-        topic = topic_of(name, key)
+    for message_key, until in scope.keys(state, awaited_key):
+        topic = topic_of(name, message_key)
         min_event = state.event - _MAX_ARRIVAL_EVENTS
+        # The query returns the oldest unconsumed message in these bounds, with the number of the run's last event
+        # before it.
         while rows := transaction.rows("next_message", topic, scope.since, until, state.key, min_event, after):
-            message, value, by, at, preceding_event = rows[0]
+            number, value, by, at, preceding_event = rows[0]
             arrival = c.Arrival(at, after_event=preceding_event or 0)
             # An invalid message is marked as consumed, and the search continues. Any other failure ends the search.
-            if _deliver(transaction, request, message, value, by, arrival) or not _schema_problems(request, value):
+            if _deliver(transaction, request, number, value, by, arrival) or not _schema_problems(request, value):
                 return
 
 
@@ -400,23 +409,24 @@ def _has_expired(request: RequestState, now: int) -> bool:
 def _deliver(
     transaction: Transaction,
     request: RequestState,
-    message: int,
+    number: int,
     value: str,
     by: str,
     sent: c.Arrival | None = None,
 ) -> bool:
-    """Deliver the message with a number to a wait, and return whether it was accepted.
+    """Deliver a message to a wait and mark it as consumed. Return whether the wait has accepted it.
 
-    An invalid message is skipped and logged. `sent` is given for a message that arrived before the wait began.
+    An invalid message is consumed too, and reported. If the wait has expired or the command is rejected, the message
+    stays unread. `sent` is given for a message that arrived before the wait began.
     """
     problems = _schema_problems(request, value)
     if problems:
-        _skip_message(transaction, request, message, "; ".join(f"{path}: {problem}" for path, problem in problems))
+        _skip_message(transaction, request, number, "; ".join(f"{path}: {problem}" for path, problem in problems))
         return False
-    deliver = c.Deliver(request.id, by, value, message, sent)
+    deliver = c.Deliver(request.id, by, value, number, sent)
     if _has_expired(request, transaction.now) or not transaction.try_apply(request.run, deliver):
         return False
-    transaction.execute("take_message", request.run, message, request.position)
+    transaction.execute("take_message", request.run, number, request.position)
     return True
 
 
@@ -430,15 +440,16 @@ def _schema_problems(request: RequestState, value: str) -> tuple[tuple[str, str]
     return problems_in(decode(expand_placeholder(value)), decode(request.schema), Strictness.TYPE)
 
 
-def _skip_message(transaction: Transaction, request: RequestState, message: int, problem: str) -> None:
+def _skip_message(transaction: Transaction, request: RequestState, number: int, problem: str) -> None:
     """Mark an invalid message as consumed, and report why: to the caller for a call, and otherwise in the run's log."""
-    transaction.execute("take_message", request.run, message, None)
+    # Without a position, the message can never be put back.
+    transaction.execute("take_message", request.run, number, None)
     if request.prompt.endswith(calls.SUFFIX):  # The prompt of a wait is the name of its message.
         name = request.prompt.removesuffix(calls.SUFFIX)
-        answer = calls.answer_text(message, "invalid", encode(problem))
+        answer = calls.answer_text(number, "invalid", encode(problem))
         transaction.apply(request.run, c.Note(calls.ANSWERED, answer, name=name))
         transaction.keep_staged()
-        answer_call(transaction, request.run, name, message, answer)
+        answer_call(transaction, request.run, name, number, answer)
         return
     text = f"skipped a message {request.prompt!r} because its value is not valid: {problem}"
     transaction.log(LogRow(request.run, transaction.now, "warning", text, transaction.state(request.run).attempt))

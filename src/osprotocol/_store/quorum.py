@@ -1,13 +1,17 @@
 """Checks whether enough people can still answer a request, and adds facts about users to answering commands.
 
-A request can get stuck, for example if it needs two approvals and one of its two approvers is disabled. Or one of its
-*guards* can have no effect, because a name is misspelled: ``not_by`` excludes the named people, and ``four_eyes``
-excludes the run's *starters* (whoever started, retried or forked it). `Roster` finds both kinds of problem for warnings
-and incidents. `Transaction.apply` calls `with_eligibility` before it decides an answer.
+The module has two entries:
 
-A *voter slot* is one approver's right to give one answer. The approver can delegate it, and an admin can reassign it.
-An *escalation* adds approvers after a while. A person need not be a user with an account: whoever opens the database
-directly can answer under any name.
+- `Roster.problems` serves warnings and incidents. It finds a *shortage*, as when a request needs two approvals and one
+  of its two approvers is disabled. It also finds a *guard* that has no effect, as when a name is misspelled. The guard
+  ``not_by`` excludes the named people, and ``four_eyes`` the run's *starters* (whoever started, retried or forked it).
+- `Transaction.apply` calls `with_eligibility` before it decides an answer.
+
+The rules are in `_lifecycle/eligibility.py`, and `directory.py` reads the users. A *person* is any name that answers,
+and a *user* is a person with an account; whoever opens the database directly needs none. A *voter slot* is one
+approver's right to give one answer. The approver can delegate it, and an admin can reassign it; `Rules.handed` lists
+both. An *escalation* adds approvers after a while. `identity` normalizes a name, and `name_key` also removes invisible
+characters. A request's `approvers` and `responses` are JSON, so ``"[]"`` means none.
 """
 
 from __future__ import annotations
@@ -201,6 +205,7 @@ class Roster:
         """
         rules = parse_rules(request.rules)
         has_guard = rules.four_eyes or rules.not_by
+        # The argument is a LIKE pattern for the user's roles, so this asks whether there is any user.
         if not has_guard or not self._query("any_user", "%"):
             return []
         approver_keys = set(map(name_key, decode(with_escalation_approvers(request).approvers)))
@@ -210,6 +215,7 @@ class Roster:
             if name_key(name) not in approver_keys and not self._is_or_was_user(name)
         ]
         problems: list[ApproverProblem] = []
+        # Either all starters are unknown or there is none. The next branch reports the case that only some are unknown.
         if rules.four_eyes and set(rules.starters) <= set(unknown):
             starters = f"{', '.join(rules.starters)} (not a user)" if rules.starters else "a program"
             text = f"four_eyes excludes no user: the run was started by {starters}"
@@ -244,14 +250,14 @@ class Roster:
 
         If any user has the role ``approver``, only users count.
         """
-        missing = _missing_answers(request)
-        able_count = self._count_possible_answers(request, workflow, missing, only_users=self._has_approvers)
-        if able_count >= missing:
+        missing_count = _missing_answers(request)
+        able_count = self._count_possible_answers(request, workflow, missing_count, only_users=self._has_approvers)
+        if able_count >= missing_count:
             return None
         reasons = "; ".join(islice(self._shortage_reasons(with_escalation_approvers(request), workflow), _MAX_REASONS))
-        text = _describe_shortage(request, missing, able_count)
+        text = _describe_shortage(request, missing_count, able_count)
         # Count again with the people who have no account, to see whether the request is really stuck.
-        is_certain = self._count_possible_answers(request, workflow, missing, only_users=False) < missing
+        is_certain = self._count_possible_answers(request, workflow, missing_count, only_users=False) < missing_count
         return ApproverProblem("quorum" if is_certain else "accounts", f"{text} ({reasons})" if reasons else text)
 
     def _shortage_reasons(self, request: RequestState, workflow: str) -> Iterator[str]:
@@ -269,7 +275,8 @@ class Roster:
                 yield f"{name} is excluded"
             elif user is None and isinstance(slot, VoterSlot) and self._has_approvers and not is_group(name):
                 yield f"{name} is not a user"
-        if request.at_sign != "person":  # In requests of release 0.1, which had no groups, a name with "@" is a person.
+        # Old releases only: requests of release 0.1 had no groups, so there a name with "@" is a person.
+        if request.at_sign != "person":
             for group in filter(is_group, decode(request.approvers)):
                 yield from self._shortage_reasons_in_group(request, workflow, group)
 
@@ -309,7 +316,10 @@ def _missing_answers(request: RequestState) -> int:
 
 
 def _people_in(request: RequestState) -> list[str]:
-    """Return the request's approvers that may be people, as opposed to groups."""
+    """Return the request's approvers that may be people, as opposed to groups.
+
+    Only if `at_sign` is ``group``, as it is in all but old requests, is a name such as ``@finance`` surely a group.
+    """
     return [name for name in decode(request.approvers) if request.at_sign != "group" or not is_group(name)]
 
 
@@ -332,9 +342,11 @@ def with_eligibility(
     strict = actor is not None and actor.strict
     match command:
         case Reassign():
+            # The recipient must be a user if a server acts, or if the approver who is replaced (`old`) is a user.
             needs_account = is_signed_in or resolve_user(query, command.old) is not None
             _check_recipient(query, command.to, state.workflow, needs_account=needs_account)
-            # Even after a local command, the new person will most likely answer on a server.
+            # Without a server, apply the strict rule all the same, because the recipient will most likely answer on
+            # one.
             eligibility = look_up(command.to, others=(command.old,), strict=strict or not is_signed_in)
         case Delegate():
             _check_recipient(query, command.to, state.workflow, needs_account=is_signed_in)

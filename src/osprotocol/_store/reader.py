@@ -4,7 +4,10 @@ A query is passed by the name that it has in the ``sql`` folders. A *need* is su
 
 On PostgreSQL each query is a round trip, so several reads can *share* their round trips. Each read function runs until
 it needs a result that has not been fetched, which raises `Unfetched`. The needs of all the functions are then fetched
-together, and the functions start again. On SQLite, every query simply runs at once.
+together, and the functions start again (`read_together`). On SQLite, every query simply runs at once.
+
+Code normally gets a reader from `ReaderPool` (`reader_pool.py`), which opens a `snapshot` around each read on a thread.
+The subclasses are in `_sqlite/reader.py` and `_postgres/reads/`.
 """
 
 from __future__ import annotations
@@ -50,7 +53,10 @@ class Reader(ABC):
     is_shared = False
     """Whether a shared read is under way, in which a query that would take a round trip raises `Unfetched`."""
     needs_standby_wait = False
-    """Whether `require_durable` was called in this snapshot, so that its end may wait for a standby."""
+    """Whether `require_durable` was called in this snapshot, so that its end may wait for a standby server.
+
+    `ReaderPool` resets it for each read of a batch, to learn which of them must wait.
+    """
 
     def require_durable(self) -> None:  # noqa: B027 - a file has no standby
         """Make the end of the current snapshot wait until the rows that it read would survive a failover.
@@ -119,6 +125,7 @@ class Reader(ABC):
                     needs += unfetched.args
                 finally:
                     self.is_shared = was_shared
+            # Without needs, each item has finished or cannot be shared. After the last round, a fetch would be wasted.
             if not needs or not rounds_left:
                 break
             self.fetch(needs)
@@ -134,11 +141,13 @@ class Reader(ABC):
         state = run_of_row(row)
         if not state.open_requests:
             return state
+        # None means that no closed request is wanted in addition.
         rows = self.rows_for_display("open_requests", (state.key, None))
         return state.replace(requests=tuple(map(RequestState._make, rows)))
 
     def find(self, run_id: str) -> RunState | None:
         """Return the run with an id, with its open requests; None if there is no such run."""
+        # Run ids are ASCII, so any other text needs no query.
         rows = self.rows_for_display("load_run_by_id", (run_id,)) if run_id.isascii() else []
         return self.state_of_row(rows[0]) if rows else None
 
@@ -165,7 +174,9 @@ class Reader(ABC):
         return _error_in(state, next(iter(rows), None))
 
     def find_ended(self, run_ids: Sequence[str]) -> Iterator[tuple[RunState, str | None, str | None]]:
-        """Yield the state, `result_of` and `error_of` for each of the given runs that has ended.
+        """Yield the state, the JSON result and the JSON error of each given run that has ended.
+
+        The result is None unless the run has completed, and the error is None if it has none.
 
         Raises:
             CorruptDatabaseError: a result is damaged.
@@ -209,7 +220,7 @@ def _error_in(state: RunState, row: tuple[Any, ...] | None) -> str | None:
 
 
 def _read_value(rows: RowsFunction, digest: str) -> bytes:
-    """Join the stored parts of a large value, and verify them against the digest."""
+    """Join the stored chunks of a large value, and verify them against the digest."""
     data = b"".join([part for (part,) in rows("value_parts", (digest,))])
     if digest_of(data) != digest:
         raise CorruptDatabaseError(f"large value {digest[:12]}", "it is damaged or missing")
@@ -218,12 +229,17 @@ def _read_value(rows: RowsFunction, digest: str) -> bytes:
 
 def read_input(rows: RowsFunction, key: int) -> bytes | None:
     """Return the JSON of the input of the run with a key; None if the run no longer exists."""
+    # Read the events after number 0, but at most one.
     first_events = rows("events_of_run", (key, 0, 1))
     return input_in(rows, event_in_journal_row(first_events[0])) if first_events else None
 
 
 def input_in(rows: RowsFunction, started: Event) -> bytes:
-    """Return the JSON of the input in a run's first event. A large input is read with `rows`, unless it is attached."""
+    """Return the JSON of the input in a run's first event.
+
+    For a large input, the event has only a placeholder. The input is then read with `rows`, unless the placeholder is a
+    `LoadedRecord`, which carries it.
+    """
     text = started.value or "null"
     if isinstance(text, LoadedRecord):
         return text.data

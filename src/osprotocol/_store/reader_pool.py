@@ -1,8 +1,12 @@
 """`ReaderPool`: runs reads on threads, so that a slow query does not block the event loop and its runs.
 
-A *read* is a function that takes a `Reader`. A read of a few rows from SQLite takes microseconds, and runs directly on
-the loop instead. On PostgreSQL, small reads that are requested at the same time form a *batch*, which shares one
-snapshot and its round trips.
+A *read* is a function that takes a `Reader` (`reader.py`); the parameter for it is called `query`. It runs in one of
+three ways:
+
+- On the loop: a small read from SQLite (`Store.is_local`), which takes microseconds.
+- Alone on a thread, in a snapshot of its own (`_start_alone`).
+- In a *batch* (`_start_batch`): on PostgreSQL, small reads that are requested at the same time share one thread, one
+  snapshot and its round trips.
 """
 
 from __future__ import annotations
@@ -62,9 +66,10 @@ class ReaderPool:
     def __init__(self, store: Store, new_thread: Callable[[int], DatabaseThread]) -> None:
         self._store = store
         self._threads = new_thread(_MAX_THREADS)
-        # Its attribute `future` is the future of the read that the current thread is running.
+        # Its attribute `future` belongs to the read that the current thread is running, for `_is_abandoned`.
         self._thread_local = threading.local()
         self._idle_readers: list[Reader] = []
+        # The futures of all unfinished reads, and the reads among them that wait for the next batch.
         self._pending: set[asyncio.Future[Any]] = set()
         self._waiting: dict[asyncio.Future[Any], _WaitingRead] = {}
         # One token for each running batch.
@@ -138,6 +143,7 @@ class ReaderPool:
         if needs is None or self._store.is_local:
             self._start_alone(query, future)
         else:
+            # The first waiting read schedules the batch, which the others of this iteration of the loop then join.
             if not self._waiting:
                 future.get_loop().call_soon(self._start_batch)
             self._waiting[future] = _WaitingRead(query, needs)
@@ -149,9 +155,13 @@ class ReaderPool:
     def _start_batch(self) -> None:
         """Run all waiting reads on one thread and in one snapshot, unless too many batches are running.
 
-        On the thread, `read` calls `read_one` for each read, which leaves its outcome in `outcomes`. On the event loop,
-        `settle` then passes the outcomes on, and removes those reads from `batch`. It is called a second time if some
-        reads have to wait for a standby (see `Reader.require_durable`).
+        1. On the thread, `read` calls `read_one` for each read, which leaves its outcome in `outcomes`. A read that
+           needs unfetched rows is interrupted by `Unfetched`, which is no `Exception`, and `read_together` calls it
+           again after the next round trip.
+        2. If some reads have called `Reader.require_durable`, the snapshot's end waits for a standby server. `settle`
+           then passes the other outcomes on first.
+        3. After the snapshot's end, `settle` passes on what is left in `batch`, and starts each unfinished read again
+           alone.
         """
         if self._is_closed or not self._waiting or len(self._batches) == _MAX_BATCHES:
             return
@@ -197,6 +207,7 @@ class ReaderPool:
                     self._resolve(future, outcomes.pop(future) if error is None else _ReadOutcome(error=error))
                 elif not future.done():
                     self._start_alone(query, future)
+            # The first call already makes room for the next batch, so a wait for a standby does not delay that.
             self._batches.discard(token)
             self._start_batch()
 

@@ -1,10 +1,14 @@
 """Keeps a restored backup from repeating work that the original database has done since the backup was made.
 
 A run that is unfinished in the backup may have continued in the original, and executing it again would repeat its
-effects. So `mark_as_backup` puts a marker into each backup. The first worker that joins a marked database *holds* each
-run that could continue on its own: it opens an ``attention`` request, and the run waits until a person answers. Runs
-that only wait for people get a warning on their requests instead. The *ticks* (scheduled starts) that were due between
-the backup and the restore are held too.
+effects. So such a run is *held*: it gets an ``attention`` request, and waits until a person answers. In order:
+
+1. `mark_as_backup` puts a *marker* (a setting) into each backup, and a warning on its open requests. For a run that
+   only waits for people, that warning is enough.
+2. A worker that joins a marked database (`_engine/worker/membership.py`) calls `hold_unfinished_runs` until that
+   returns False. This holds each run that could continue on its own, and replaces the marker with a `RestorePeriod`.
+3. `_engine/runs/schedules.py` calls `restored_period` and `hold_tick`, to hold the *ticks* (scheduled starts) that were
+   due before the restore.
 """
 
 from __future__ import annotations
@@ -47,7 +51,7 @@ class BackupMarker(TypedDict):
     Attributes:
         of: the database of which this is a backup.
         at: when the backup began.
-        newest: the latest change of an unfinished run in the backup. Earlier releases may omit it.
+        newest: the latest change of an unfinished run in the backup. Old releases may omit it.
         held: how many runs have been held so far.
         after: the key of the last run that has been checked; 0 at first.
     """
@@ -88,7 +92,8 @@ def _end_of_backup(marker: BackupMarker) -> int:
 def _warn_open_requests(query: Callable[..., object], marker: BackupMarker) -> None:
     """Put a warning on the requests that were open in the backup, and keep their timeouts from approving them."""
     opened_until = _end_of_backup(marker)
-    # The query adds the warning and the veto to the messages that lack them; see `_lifecycle/notices.py`.
+    # The query adds the warning to each message that lacks it (``LIKE_RESTORED``). Where a timeout could approve, it
+    # prevents that, and adds a veto, a note that only a vote can approve, unless there is one (``LIKE_VETO``).
     query("warn_of_restore", restore_warning(marker["at"]), LIKE_RESTORED, opened_until, f"{PLAIN_VETO}. ", LIKE_VETO)
 
 
@@ -107,6 +112,7 @@ def hold_unfinished_runs(transaction: Transaction) -> bool:
         transaction.execute("put_setting", _PERIOD_SETTING, encode({**marker, "until": transaction.now}))
         _warn_open_requests(transaction.execute, marker)  # an earlier release may have made the backup
         transaction.execute("delete_all_checkpoints")  # the original may have undone their work since
+    # These are the next unfinished runs by key, of those that were created before the backup ended.
     keys = transaction.keys("under_way", marker["after"], _end_of_backup(marker), _BATCH_SIZE)
     transaction.preload(keys)
     transaction.prefetch("requests_of_run", ((key,) for key in keys))
@@ -138,6 +144,7 @@ def _must_hold(transaction: Transaction, run: RunState, backup_at: int) -> bool:
         return False
     if _is_answered_after_warning(transaction, run, backup_at):
         return False
+    # A step that waits for its limit begins without a person. Runs of an earlier format have no such steps.
     has_queued_step = run.format >= STEP_LIMITS and bool(transaction.rows("step_waits_of_run", run.key))
     return has_queued_step or _has_work(run) or _may_be_cancelled(run) or not _asks_only_people(run)
 
@@ -155,13 +162,15 @@ def _is_answered_after_warning(transaction: Transaction, run: RunState, backup_a
 
 def _has_work(run: RunState) -> bool:
     """Return whether a worker, a timer or a child can move the run."""
+    # `wake` marks an event that the code has yet to process, and `wake_at` and `due_at` are timers. The last two count
+    # the unfinished children.
     return any((run.executing, run.wake, run.wake_at, run.due_at, run.children_moving, run.children_waiting))
 
 
 def _may_be_cancelled(run: RunState) -> bool:
     """Return whether the run could be cancelled, and begin its cleanup, without a person's action.
 
-    Its parent, its limit, an earlier cancel or its schedule could cause that.
+    Its parent, its limit (whose queue is `line`), an earlier cancel or its schedule could cause that.
     """
     return bool(run.parent or run.line or run.cancel != "none" or tick_of(run.seed, run.labels))
 
@@ -187,7 +196,10 @@ def restored_period(transaction: Transaction) -> RestorePeriod | None:
 
 
 def hold_tick(transaction: Transaction, key: int, tick: int, period: RestorePeriod | None) -> None:
-    """Hold the new run with a key if its `tick`, the instant at which it was due, is not after the restore."""
+    """Hold a new scheduled run if `tick`, the instant at which it was due, is not after the restore.
+
+    `period` is from `restored_period`, so None means that there was no restore.
+    """
     if period is not None and tick <= period["until"]:
         _hold(transaction, key, period, f"This run was due at {to_iso(tick)}, so it may already have run")
 
@@ -202,6 +214,7 @@ def _hold(transaction: Transaction, key: int, marker: BackupMarker, risk: str) -
     if transaction.state(key).saga is not None:
         prompt += f" A cancel runs the undos of its saga, even if the original has finished; {_prices.FORCE_IN_SAGA}."
     payload = encode({"reason": RESTORED, "backupOf": source, "backupAt": at})
+    # A request without an epoch and a position comes from outside the run's code.
     request = c.OpenRequest(
         epoch=None,
         key=transaction.next_request_key(),

@@ -17,7 +17,7 @@ that they have in the ``sql`` folders, and they do not see staged or kept change
 changed is *dirty* (`dirty_run.py`). A bare `key` is a run's key.
 
 A run under a limit waits in a *queue*, which its field `line` names, until it is *admitted* to a slot (`placed_at`).
-This class only notes the changed queues; `_engine/runs/admission.py` admits the runs before the commit.
+This class only notes the changed queues; `_engine/runs/overflow.py` admits the runs before the commit.
 
 On PostgreSQL each read is a round trip, so an operation may first get *dry runs*: calls on a throwaway transaction that
 only discover its reads, which are then fetched together. After a conflict, the whole batch also runs again.

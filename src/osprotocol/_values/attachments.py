@@ -1,9 +1,13 @@
 """Finds, describes and converts the files and links in the payload of an approval.
 
-In a payload's JSON, a `Link` is an object with the key ``$link``, and a `File` is an object with the key ``$file``. A
-stored file has only its name, media type, size and SHA-256 digest there. Its content is stored separately as a large
-value under that digest, so the payload stays small. Until then, the content travels beside the JSON in a
-`PayloadWithFiles`. In an HTTP request it is embedded instead, as base64 in the field ``data``.
+A *document* is a JSON object with the key ``$file`` or ``$link``, which stands for a `File` or a `Link`
+(`documents.py`). A file has three forms:
+
+- *Stored*: the JSON has only its name, media type, size and SHA-256 digest, which is an `Attachment`. The content is a
+  large value under that digest, so the payload stays small.
+- *Attached*: on its way to the store, the same JSON is a `PayloadWithFiles`, which carries the contents.
+- *Embedded*: in an HTTP request, the content is in the JSON, as base64 in the field ``data``. The client calls
+  `embed_contents`, and the server `extract_contents`.
 """
 
 from __future__ import annotations
@@ -96,7 +100,7 @@ def attachment_of(value: Any) -> Attachment | None:
 
 
 def link_of(value: Any) -> Link | None:
-    """Return the link that a JSON value represents, or None."""
+    """Return the link that a JSON value represents; None if it is no link, or an invalid one."""
     try:
         return Link.validate(value) if isinstance(value, dict) and LINK in value else None
     except ValueError:
@@ -140,7 +144,10 @@ def adds_files(edited: Any, original: Any) -> bool:
     """Return whether an edited payload has a file, with or without content, that the original payload lacks."""
 
     def files_in(value: Any) -> list[dict[str, Any]]:
-        return [part for part in _documents_in(value) if FILE in part and part.keys() & {"sha256", "data"}]
+        # A stored file has "sha256", and an embedded one has "data".
+        return [
+            document for document in _documents_in(value) if FILE in document and document.keys() & {"sha256", "data"}
+        ]
 
     original_files = files_in(original)
     return any(file not in original_files for file in files_in(edited))
@@ -170,8 +177,8 @@ def embed_contents(text: str) -> Any:
     """Parse a payload's JSON and embed its attached file contents, so that the data can be sent to a server."""
     contents = contents_of(text)
 
-    def with_content(part: dict[str, Any]) -> dict[str, Any] | None:
-        file = file_of(part, contents)
+    def with_content(document: dict[str, Any]) -> dict[str, Any] | None:
+        file = file_of(document, contents)
         return None if file is None else file.to_json()
 
     return replace_documents(decode(text), with_content)
@@ -186,13 +193,13 @@ def extract_contents(value: Any, contents: dict[str, bytes]) -> Any:
         InvalidValueError: a file is not valid.
     """
 
-    def without_content(part: dict[str, Any]) -> dict[str, Any] | None:
-        if FILE not in part or "data" not in part:
+    def without_content(document: dict[str, Any]) -> dict[str, Any] | None:
+        if FILE not in document or "data" not in document:
             return None
         try:
-            file: File = File.validate(part)
+            file: File = File.validate(document)
         except ValueError as error:
-            raise InvalidValueError(f"file {part[FILE]!r:.100}", (("$", str(error)),)) from None
+            raise InvalidValueError(f"file {document[FILE]!r:.100}", (("$", str(error)),)) from None
         # In this block, `to_json` puts the content into `contents` and leaves it out of the JSON.
         with contents_in(contents):
             return file.to_json()

@@ -11,7 +11,9 @@ A *record* is a model or dataclass. The keys of a layout, called labels here, ar
     `ITEMS_LABEL` "*"   the layout of the items of all other containers, as one column
     `ORDER_LABEL` "?"   in a mixed column, the index of each value's label; `NO_LABEL` for a value without records
 
-For example, the layout of ``[Cat(), Dog()]`` is ``{"*": {"Cat": {}, "Dog": {}, "?": [0, 1]}}``.
+For example, the layout of ``[Cat(), Dog()]`` is ``{"*": {"Cat": {}, "Dog": {}, "?": [0, 1]}}``. The outer column is the
+list alone. The inner one has its two items, of which the first has label 0 (``Cat``) and the second label 1. The tree
+is ``ClassTree("", {0: ClassTree("Cat"), 1: ClassTree("Dog")})``. `to_tree` and `to_layout` convert between the two.
 """
 
 from __future__ import annotations
@@ -66,6 +68,8 @@ def keys_of(data: Any) -> Iterable[Any]:
 def to_tree(data: Any, layout: Mapping[str, Any], schema: Schema) -> ClassTree:
     """Return the tree of classes that a layout assigns to JSON data. The schema supplies the aliases of fields."""
     tree = ClassTree()
+    # The whole value is a column of one cell. `branches_at` and `child_branches` list the subschemas that may describe
+    # a value, such as the members of a union.
     _fill_trees([_Cell(data, tree, branches_at(schema))], layout, schema)
     return tree
 
@@ -81,6 +85,7 @@ def _fill_trees(column: list[_Cell], layout: Mapping[str, Any], root: Schema) ->
     order = layout.get(ORDER_LABEL, [0] * len(column))
     if not layout or len(order) != len(column):
         return  # there are no records, or a user's serializer has changed the shape of the JSON
+    # The columns of the next level, by label and field name. The column of items has no field name.
     child_columns = defaultdict[tuple[str, str], list[_Cell]](list)
     for cell, label_index in zip(column, order, strict=True):
         if label_index == NO_LABEL:
@@ -111,6 +116,7 @@ def spellings_of(key: str, schemas: list[Schema]) -> list[str]:
     """Return an object's key, followed by all keys that are read as the same field. The list may have duplicates."""
     spellings = [key]
     for schema in schemas:
+        # `OTHER_NAMES` is our own keyword in an object's schema, for the further keys that its fields accept.
         property_by_alias = schema.get(OTHER_NAMES, {})
         property_name = property_by_alias.get(key, key)
         spellings += [
@@ -121,7 +127,10 @@ def spellings_of(key: str, schemas: list[Schema]) -> list[str]:
 
 
 def to_layout(column: list[tuple[Any, ClassTree]]) -> Layout:
-    """Return the layout of a column, given as pairs of JSON data and its tree. It is empty if there are no records."""
+    """Return the layout of a column, given as pairs of JSON data and its tree. It is empty if there are no records.
+
+    It never has `KEYS_LABEL`: every dict that is not a record counts as a container of items.
+    """
     labels = [tree.name or ITEMS_LABEL for _, tree in column]
     layout: Layout = {}
     for label in sorted(set(labels)):
@@ -131,6 +140,7 @@ def to_layout(column: list[tuple[Any, ClassTree]]) -> Layout:
         elif item_layout := to_layout([(data[key], tree.at(key)) for data, tree in group for key in keys_of(data)]):
             layout[ITEMS_LABEL] = item_layout
     if layout and len(set(labels)) > 1:
+        # `ITEMS_LABEL` is missing from the layout if no container holds a record, and its values then get `NO_LABEL`.
         position_by_label = {label: position for position, label in enumerate(layout)}
         layout[ORDER_LABEL] = [position_by_label.get(label, NO_LABEL) for label in labels]
     return layout

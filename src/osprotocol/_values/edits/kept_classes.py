@@ -6,7 +6,11 @@ a refund into a charge. This module matches the edited objects with the original
 match is clear. An object without a clear match gets no class, which leaves the choice to the union.
 
 A *record* is a model or dataclass. A value's `Provenance` is the part of its type metadata that names its classes, in a
-compact *layout*. `class_tree.py` converts that to a tree.
+compact *layout*. A *member* is the subschema of one alternative of a union.
+
+`_lifecycle/edits.py` calls `with_classes_of`. It converts both versions' layouts to trees (`class_tree.py`), copies
+classes from the old tree to the new, and converts that back. `_keeps_class` decides for an object, and
+`_origins_of_items` says which old item each item of a list was.
 """
 
 from __future__ import annotations
@@ -43,6 +47,7 @@ def has_union_of_records(schema: Any) -> bool:
 
 
 def _may_hold_record(member: Any) -> bool:
+    """Return whether a member may be or contain a record. A member without a type, such as a ``$ref``, may."""
     return isinstance(member, dict) and member.get("type") in (None, "object", "array")
 
 
@@ -63,18 +68,20 @@ def with_classes_of(before: str, after: str, schema: Schema, fits: Fits) -> str:
     new_provenance = provenance_of(after)
     old, new = decode(before), decode(after)
     try:
-        tree = to_tree(new, new_provenance.layout, schema)
-        initial_layout = to_layout([(new, tree)])
+        new_tree = to_tree(new, new_provenance.layout, schema)
+        initial_layout = to_layout([(new, new_tree)])
         old_tree = to_tree(old, old_provenance.layout, schema)
-        _ClassMatcher(schema, old_provenance, fits).copy_classes(old, new, old_tree, tree, branches_at(schema))
+        _ClassMatcher(schema, old_provenance, fits).copy_classes(old, new, old_tree, new_tree, branches_at(schema))
         bases = {**old_provenance.bases_by_class, **new_provenance.bases_by_class}
         notes = notes_in(after)
     except (ValueError, TypeError, LookupError, AttributeError):
         return after  # the metadata is damaged, which is reported when the value is loaded
-    layout = to_layout([(new, tree)])
+    layout = to_layout([(new, new_tree)])
+    # No class was copied.
     if layout == initial_layout:
         return after
     provenance = new_provenance._replace(layout=layout, bases_by_class=bases)
+    # Type metadata is whitespace after the JSON, so `rstrip` removes the edit's own, which `notes` has.
     return after.rstrip() + metadata_for(notes | provenance.as_notes())
 
 
@@ -128,6 +135,7 @@ class _ClassMatcher:
         previous_members = self._members_for_class(class_name, members) or [
             member for member in members if self.fits(old, member)
         ]
+        # If the old class cannot be told among several members, the edit must fit them all.
         if not all(self.fits(new, member) for member in previous_members):
             return False
         # A class ignores unknown keys, so the edit fits it even if it has added the fields of another member.
@@ -151,8 +159,12 @@ def _members_declaring(key: str, members: list[Schema]) -> list[Schema]:
 def _origins_of_items(old: list[Any], new: list[Any], old_tree: ClassTree) -> dict[int, int]:
     """Map the new index of each list item to its old index, leaving out the items whose class would be a guess.
 
-    If the list has kept its length and no item has moved unchanged, the items are matched by position. Otherwise only
-    unchanged items are matched, by content.
+    If the list has kept its length and no item has moved unchanged, the items are matched by index. Otherwise only
+    unchanged items are matched, by content. With B2 for an edited B::
+
+        [A, B] -> [A, B2]   {0: 0, 1: 1}
+        [A, B] -> [B, A]    {0: 1, 1: 0}
+        [A, B] -> [B2]      {}
     """
     old_texts, new_texts = list(map(canonical, old)), list(map(canonical, new))
     if len(old) == len(new):
@@ -197,14 +209,14 @@ def _origins_by_content(old_texts: list[bytes], new_texts: list[bytes], old_tree
     If equal items had different classes and their number has changed, nothing says which was removed or copied, so they
     are left out.
     """
-    old_positions = _positions_by_text(old_texts)
+    old_indexes_by_text = _positions_by_text(old_texts)
     origins: dict[int, int] = {}
-    for text, positions in _positions_by_text(new_texts).items():
-        candidates = old_positions.get(text, [])
-        if len(candidates) == len(positions):
-            origins.update(zip(positions, candidates, strict=True))
-        elif candidates and _have_same_classes(candidates, old_tree):
-            origins.update(dict.fromkeys(positions, candidates[0]))
+    for text, new_indexes in _positions_by_text(new_texts).items():
+        old_indexes = old_indexes_by_text.get(text, [])
+        if len(old_indexes) == len(new_indexes):
+            origins.update(zip(new_indexes, old_indexes, strict=True))
+        elif old_indexes and _have_same_classes(old_indexes, old_tree):
+            origins.update(dict.fromkeys(new_indexes, old_indexes[0]))
     return origins
 
 
@@ -215,6 +227,6 @@ def _positions_by_text(texts: list[bytes]) -> dict[bytes, list[int]]:
     return positions
 
 
-def _have_same_classes(positions: list[int], old_tree: ClassTree) -> bool:
-    """Return whether the items at these positions all had the same classes, including those of their parts."""
-    return all(old_tree.at(position) == old_tree.at(positions[0]) for position in positions)
+def _have_same_classes(indexes: list[int], old_tree: ClassTree) -> bool:
+    """Return whether the old items at these indexes all had the same classes, including those nested in them."""
+    return all(old_tree.at(index) == old_tree.at(indexes[0]) for index in indexes)

@@ -1,9 +1,12 @@
 """Carries the type metadata of a value over to the parts that an edit has left unchanged.
 
 An approver edits plain JSON, which does not say that a list was a tuple or that a time was in Europe/Berlin. Those
-facts are *notes* in the type metadata of the previous version. Notes form a tree like the value: ``fields`` has the
-notes on parts by name, and ``items`` and ``keys`` by position, with 0 for none. `serialization/restoration.py` lists
-all keys. The note that names classes is handled by `kept_classes.py`.
+facts are *notes* in the type metadata of the previous version. `_lifecycle/edits.py` calls `with_notes_of`, which keeps
+all notes on an unchanged part, and on a changed part only those that still apply.
+
+Notes form a tree like the value. ``fields`` has the notes on an object's fields by name. ``items`` and ``keys`` are
+lists by *position*, the index in a list or mapping, in which 0 or an empty dict means no notes.
+`serialization/restoration.py` lists all kinds of notes. The note that names classes is left to `kept_classes.py`.
 """
 
 from __future__ import annotations
@@ -23,7 +26,7 @@ from osprotocol._values.type_metadata import Notes, metadata_for, metadata_of, n
 _MAX_ALIGNED_ITEMS: Final = 500
 """Longer lists are paired by position, because aligning them takes quadratic time."""
 _CONTAINER_NOTES: Final = ("as", "factory", "maxlen", "members", "exact")
-"""The notes that still apply to a container after its content has changed."""
+"""The notes that describe a container itself, such as its class, and so survive a change of its content."""
 
 
 def paired_items(before: list[Any], after: list[Any]) -> Iterator[tuple[int | None, int | None]]:
@@ -32,6 +35,7 @@ def paired_items(before: list[Any], after: list[Any]) -> Iterator[tuple[int | No
     The old index is None for an added item, and the new index for a removed one. Items in a changed stretch are paired
     in order.
     """
+    # A block is a range of old indexes and a range of new ones. Lists that are too long to align are a single block.
     blocks = [(0, len(before), 0, len(after))]
     if max(len(before), len(after)) <= _MAX_ALIGNED_ITEMS:
         old, new = ([canonical(item) for item in items] for items in (before, after))
@@ -54,10 +58,12 @@ def with_notes_of(before: str | None, after: str) -> str:
     class_notes = provenance_of(after).as_notes()
     secrets_schema = merge_secrets_schemas(None, before, after)
     if before is not None and metadata_of(before):
+        # This is the metadata that the edit would have if it brought only classes and secrets.
         classes_and_secrets = with_secrets_schema(metadata_for(class_notes), secrets_schema_of(after))
         has_own_notes = metadata_of(after) != classes_and_secrets
         if not has_own_notes:
             inherited = _surviving_notes(decode(before), decode(after), notes_in(before))
+            # Type metadata is whitespace after the JSON, so `rstrip` removes it.
             after = after.rstrip() + metadata_for(inherited | class_notes)
     return with_secrets_schema(after, secrets_schema)
 
@@ -81,6 +87,8 @@ def _surviving_notes(before: Any, after: Any, notes: Notes) -> Notes:
         return notes
     surviving: Notes = {name: notes[name] for name in _CONTAINER_NOTES if name in notes}
     if isinstance(before, dict) and isinstance(after, dict):
+        # JSON does not show whether this is a model or a mapping, so try both. The notes that stay empty are dropped
+        # below.
         surviving |= _surviving_field_notes(before, after, notes) | _surviving_mapping_notes(before, after, notes)
     elif isinstance(before, list) and isinstance(after, list):
         surviving["items"] = _surviving_item_notes(before, after, notes)
@@ -138,6 +146,7 @@ def _surviving_item_notes(before: list[Any], after: list[Any], notes: Notes) -> 
 
 
 def _without_empty(notes: Notes) -> Notes:
+    """Return the notes without those that say nothing: empty values, and lists of only empty entries."""
     return {name: note for name, note in notes.items() if (any(note) if isinstance(note, list) else note)}
 
 

@@ -3,6 +3,10 @@
 JSON lists would lose dtypes and indexes, and unpickling runs code. So a numpy array is written in the ``.npy`` format,
 and everything else as an Arrow IPC stream, both in base64. The prefix of the URL names the class. The libraries are
 optional, so each is imported only when its data is encountered.
+
+`_values/serialization/` calls `to_data_url` and `from_data_url`, and `describe_difference` to check that a value reads
+back unchanged. A `name` is a key of `_URL_PREFIX_BY_CLASS`. To support another class, add it there, and to `_write`,
+`_read` and `describe_difference`. `pandas_arrow.py` handles pandas values and Arrow tables.
 """
 
 from __future__ import annotations
@@ -36,7 +40,7 @@ def name_of(cls: type) -> str | None:
     """
     for name in _URL_PREFIX_BY_CLASS:
         module, _, class_name = name.partition(".")
-        # If a library is not loaded, the class cannot come from it.
+        # If a library is not loaded, the class cannot come from it, and `base` is None.
         base = getattr(sys.modules.get(module), class_name, None)
         if cls is base or (name == "pandas.Index" and base in cls.__mro__):
             return name
@@ -75,13 +79,14 @@ def _write(name: str, value: Any) -> bytes:
                 raise ValueError(f"column {column!r} holds Python objects, which cannot be stored; cast it")
         frame.write_ipc_stream(file := BytesIO())
         return file.getvalue()
+    # This imports pyarrow, which numpy and polars do not need.
     from osprotocol._values.frames import pandas_arrow
 
     return pandas_arrow.write_table(value) if name == "pyarrow.Table" else pandas_arrow.write(value)
 
 
 def from_data_url(text: str) -> Any:
-    """Return the array or frame that a data URL holds. The result is not read-only.
+    """Return the array or frame that a data URL holds. The result can be changed in place.
 
     Raises:
         ValueError: the text is not a valid data URL of an array, or the library that it needs is not installed.
@@ -107,7 +112,7 @@ def _read(name: str, data: bytes) -> Any:
 
         try:
             frame = polars.read_ipc_stream(BytesIO(data))
-        # it derives from BaseException, so the caller would not catch it
+        # A panic derives from `BaseException`, so `from_data_url` would not catch it.
         except polars.exceptions.PanicException as panic:
             raise ValueError(str(panic)) from None
         return frame.to_series() if name == "polars.Series" else frame

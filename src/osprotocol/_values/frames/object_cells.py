@@ -2,9 +2,20 @@
 
 Such a column has no declared type, and Arrow would guess one for the whole column. So `pandas_arrow.py` stores each
 *cell* as a text of its own, and uses the same form for names and ``attrs``. A JSON scalar stays as it is, including
-NaN. Anything else becomes a list of a tag and the content: ``(1, Decimal("2"))`` is written as ``["tuple", 1,
-["Decimal", "2"]]``. Only the classes listed here are supported, so reading never runs user code. Stored values have
-these forms.
+NaN. Anything else becomes a list of a *tag* and the content. Stored values have these forms::
+
+    Decimal, UUID, complex, date, bytes   [tag, text]
+    list, tuple, set, frozenset           [tag, item, ...]
+    dict                                  ["dict", key, value, ...]
+    timedelta                             ["timedelta", days, seconds, microseconds]
+    datetime, time, Timestamp             [tag, ISO text, zone name or null, fold, unit or null]
+    Timedelta                             ["Timedelta", its numpy scalar]
+    NaTType, NAType                       [tag]
+    a numpy scalar                        ["numpy", data, note], see `scalars.py`
+    a numpy array                         ["ndarray", .npy in base64] or ["objects", item, ...]
+
+For example, ``(1, Decimal("2"))`` is ``["tuple", 1, ["Decimal", "2"]]``. No other class is supported, so reading never
+runs user code. `_encode` and `_decode` mirror each other, as do the two functions for library values.
 """
 
 from __future__ import annotations
@@ -73,6 +84,7 @@ def _encode(cell: Any, depth: int) -> Any:
 def _encode_library_value(cell: Any) -> Any:
     """Return the JSON data of a datetime, a time, or a value of numpy or pandas. Reject any other class."""
     cls, np = type(cell), sys.modules["numpy"]
+    # This is "numpy" for a numpy scalar, the class's name for a pandas scalar, and otherwise None.
     name = scalars.name_of(cls)
     if cls in (datetime, time) or name == "Timestamp":
         zone = cell.tzinfo
@@ -80,6 +92,7 @@ def _encode_library_value(cell: Any) -> Any:
         # Only a named zone or a fixed offset can be restored.
         if zone is not None and zone_name is None and zone.utcoffset(None) is None:
             raise ValueError(f"it holds a time zone of the class {type(zone).__name__}")
+        # A fixed offset stays in the text. With a named zone, the text has only the local time.
         text = (cell if zone_name is None else cell.replace(tzinfo=None)).isoformat()
         return [cls.__name__, text, zone_name, cell.fold, getattr(cell, "unit", None)]
     if name == "Timedelta":

@@ -10,8 +10,9 @@ a JSON object that says how to put them together. Stored values have these keys:
     index     the index's ``names``, whether it is ``multi``, and its ``range`` or ``freq``
     columns   for each column of the table, the *encoding* that `_write_column` returned
 
-Names, ``attrs`` and the cells of object columns can be any Python object, and are written by `object_cells.py`. pandas
-is imported inside functions, because plain Arrow tables do not need it.
+`arrays.py` calls `write` and `read`, which mirror each other, as do `_write_column` and `_read_column`. Names,
+``attrs`` and the cells of object columns are Python objects, and are written by `object_cells.py`. pandas is imported
+inside functions, because plain Arrow tables (`write_table`, `read_table`) do not need it.
 """
 
 from __future__ import annotations
@@ -53,6 +54,8 @@ def write(value: Any) -> bytes:
     """
     import pandas as pd
 
+    # A bare index is its own index, and has no data columns. Each entry of `columns` has a description for errors, and
+    # the values.
     index = value
     layout: dict[str, Any] = {}
     columns: list[tuple[str, Any]] = []
@@ -74,9 +77,11 @@ def write(value: Any) -> bytes:
         layout["index"]["range"] = [index.start, index.stop, index.step]
     else:
         freq = getattr(index, "freq", None)
-        # A PeriodIndex has its frequency in its dtype.
-        is_named = freq is not None and not isinstance(index, pd.PeriodIndex) and _is_restorable_from_string(pd, freq)
-        layout["index"]["freq"] = freq.freqstr if freq is not None and is_named else None
+        # A PeriodIndex has its frequency in its dtype. A frequency that its string cannot restore is dropped.
+        stores_freq = (
+            freq is not None and not isinstance(index, pd.PeriodIndex) and _is_restorable_from_string(pd, freq)
+        )
+        layout["index"]["freq"] = freq.freqstr if freq is not None and stores_freq else None
         columns += [("the index", index.get_level_values(level)) for level in range(index.nlevels)]
     written = [
         _write_column(description, pd.Series(column.array, dtype=column.dtype, copy=False))
@@ -103,7 +108,14 @@ def _write_nested(index: Any) -> str:
 def _write_column(description: str, column: Any) -> tuple[Any, dict[str, Any]]:
     """Return a column's Arrow array, and its encoding: a dict that tells `_read_column` how to restore the dtype.
 
-    `description` is how errors name the column.
+    `description` is how errors name the column. The encoding's keys depend on the dtype::
+
+        categorical             categories (a nested stream), ordered; the array has the codes
+        object                  objects: "text" or "cells"
+        backed by Arrow         arrow
+        string                  storage, nan (whether NaN and not NA marks a missing value)
+        times with a ZoneInfo   zone, if the dtype's name would not restore it
+        any other               dtype, its name
     """
     import pandas as pd
 
@@ -146,6 +158,7 @@ def read(class_name: str, data: bytes) -> Any:
     columns = [
         _read_column(pd, array, encoding) for array, encoding in zip(table.columns, layout["columns"], strict=True)
     ]
+    # From here on, `labels` is None unless the value is a frame.
     labels = _read_nested(layout["labels"]) if class_name == "pandas.DataFrame" else None
     # A series has one data column, and an index has none. The remaining columns are the levels of the index.
     if labels is not None:
@@ -172,6 +185,7 @@ def _read_nested(text: str) -> Any:
 
 def _read_index(pd: Any, columns: list[Any], index_layout: dict[str, Any]) -> Any:
     """Build an index from the columns that hold its levels, and from the entry ``index`` of the layout."""
+    # Without `tupleize_cols=False`, a level of tuples would become a MultiIndex.
     levels = [pd.Index(column, dtype=column.dtype, tupleize_cols=False) for column in columns]
     if "range" in index_layout:
         index = pd.RangeIndex(*index_layout["range"])
@@ -207,6 +221,7 @@ def _read_column(pd: Any, array: Any, encoding: dict[str, Any]) -> Any:
         return column.dt.tz_convert(ZoneInfo(encoding["zone"])) if "zone" in encoding else column
     else:
         dtype = pd.api.types.pandas_dtype(encoding["dtype"])
+    # The extension dtypes of pandas convert from Arrow themselves, and numpy's do not.
     if hasattr(dtype, "__from_arrow__"):
         return pd.Series(dtype.__from_arrow__(array))
     return pd.Series(array.to_numpy(), dtype=dtype)

@@ -6,10 +6,12 @@ type metadata says how to restore it. Stored values have these notes:
     numpy    [dtype], or [dtype, text] for NaN and the infinities, whose JSON is null
     pandas   [class name, nanoseconds, unit] for a Timestamp or Timedelta; [class name] for NaT and NA
 
-A dtype's ``kind`` is one of numpy's letters: b boolean, i and u integer, f float, c complex, m timedelta, M datetime, S
-bytes and U string.
+`_values/serialization/` writes a scalar with `to_data` and `notes_on`. It loads one in two stages. First pydantic
+validates the JSON, and calls `convert` if the declared type is a scalar class. Then `restore_numpy` or `restore_pandas`
+applies the note to that *loaded value*.
 
-Both libraries are optional, and are imported only to restore a scalar.
+A dtype's ``kind`` is one of numpy's letters: b boolean, i and u integer, f float, c complex, m timedelta, M datetime, S
+bytes and U string. Both libraries are optional, and are imported only to restore a scalar.
 """
 
 from __future__ import annotations
@@ -44,6 +46,8 @@ name_of: Callable[[type], str | None] = lru_cache(maxsize=1_024)(_name_of)
 
 def to_data(value: Any) -> Any:
     """Return the JSON data of a scalar that pydantic cannot write. NaT, NA, NaN and the infinities become None."""
+    # Of the pandas scalars, only NaT and NA come here. Timestamp and Timedelta subclass Python's types, which pydantic
+    # writes.
     if name_of(type(value)) != "numpy":
         return None
     # A timedelta64 is stored as a count. Its unit is part of the dtype in the note.
@@ -121,6 +125,7 @@ def restore_pandas(value: Any, note: list[Any]) -> Any:
         return pd.Timestamp(value).as_unit(unit).replace(nanosecond=nanoseconds)
     if name == "Timedelta" and isinstance(value, str | timedelta):
         span = pd.Timedelta(_TIMEDELTA_VALIDATOR.validate_python(value)).as_unit(unit)
+        # Add only the nanoseconds that the loaded value has lost.
         return span + pd.Timedelta(nanoseconds - span.nanoseconds, "ns") if nanoseconds else span
     return value
 
@@ -164,4 +169,5 @@ def _convert_to_numpy(cls: type, value: Any) -> Any:
         return scalar if isinstance(scalar, cls) else None
     # A bare number has no unit, so nanoseconds stand in until `restore_numpy` applies the note.
     scalar = cls(value, "ns") if cls is np.timedelta64 and type(value) is int else cls(value)
+    # A conversion to a boolean or an integer must not change the value.
     return None if scalar.dtype.kind in "biu" and scalar != value else scalar

@@ -1,11 +1,13 @@
 """Reads the cells of arrays and frames in a form that does not depend on the version of their library.
 
 The digest of a step's arguments must survive an upgrade of pandas, although versions differ in how they store the same
-data: in the dtype of strings, the marker of a missing value, or the unit of times. `content.py` uses this form when
-`is_portable` is set, and otherwise that of `array_content.py`, which release 0.2.0 used.
+data: in the dtype of strings, the marker of a missing value, or the unit of times. `ContentReader` in `content.py`
+calls `portable_parts` when its `is_portable` is set. Otherwise, or if the result is None, it uses the form of
+`array_content.py`, which release 0.2.0 used.
 
-Each function returns a list of parts for `ContentReader` to read. A part may itself be an array, such as a frame's
-index, which then comes back here. Journals have digests of these lists, so their form must not change.
+The *parts* of an array are a list of whatever identifies it, such as its shape, labels and cells. They are only hashed,
+and never read back. A part may itself be an array, such as a frame's index, which then comes back here. Journals have
+digests of these lists, so their form must not change.
 
 A dtype's ``kind`` is one of numpy's letters: b boolean, i and u integer, f float, m timedelta, M datetime, O object,
 and T and U string.
@@ -40,7 +42,7 @@ def time_digests(times: Any) -> list[str]:
     The whole seconds and the remaining nanoseconds are hashed separately. Units finer than nanoseconds are hashed as
     they are.
     """
-    if times.dtype.str.endswith(("ps]", "fs]", "as]")):  # too fine to convert
+    if times.dtype.str.endswith(("ps]", "fs]", "as]")):  # a dtype's text ends in its unit, as in "<M8[ps]"
         return [times.dtype.str, digest(times.tobytes())]
     seconds = times.astype(f"<{times.dtype.kind}8[s]")
     # Only the units s, ms, us and ns can leave a remainder. For coarser ones it is zero.
@@ -75,6 +77,7 @@ def _pandas_parts(value: Any) -> list[Any]:
     if isinstance(value, pandas.Index):
         levels = map(value.get_level_values, range(value.nlevels))
         return [list(value.names), *(_column_parts(pandas.Series(level, dtype=level.dtype)) for level in levels)]
+    # What remains is an extension array, the values of a column without an index.
     if isinstance(value.dtype, pandas.StringDtype):  # match the numpy array that pandas 2 has in its place
         return [[len(value)], value.to_numpy(object, na_value=None).tolist()]
     return _column_parts(pandas.Series(value))
@@ -92,6 +95,7 @@ def _column_parts(column: Any) -> list[Any]:
     if present.dtype == object or (isinstance(present.dtype, pandas.ArrowDtype) and present.dtype.kind in "mM"):
         is_mixed = pandas.api.types.infer_dtype(present) == "mixed-integer-float"  # inference would round integers
         present = present if is_mixed else present.astype(object).infer_objects()
+    # A column without any values counts as one of objects, whatever its dtype.
     kind = present.dtype.kind if len(present) else "O"
     if kind in _WIDEST_DTYPE_BY_KIND:
         return [
@@ -110,6 +114,8 @@ def _polars_parts(value: Any) -> list[Any]:
     if hasattr(value, "get_columns"):  # a frame
         return list(value.get_columns())
     if unit := getattr(value.dtype, "time_unit", None):
+        # Only datetimes and durations have a unit, and only datetimes have a zone. `to_physical` returns the integer
+        # counts.
         zone = getattr(value.dtype, "time_zone", "duration")
         return [value.name, zone, _to_nanoseconds(value.to_physical().to_list(), unit)]
     if value.dtype.is_temporal():

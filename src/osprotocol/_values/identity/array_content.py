@@ -1,8 +1,11 @@
 """Takes arrays and frames of numpy, pandas, polars and Arrow apart for digests, and copies them.
 
-`content.py` calls `parts_of`, whose result reflects how the installed version of a library stores the data.
-`array_cells.py` has a form that does not. Journals have digests of both, so neither may change. `copies.py` calls
-`copy_of`. No library is imported here: if a value exists, its library is already in `sys.modules`.
+`ContentReader` in `content.py` calls `parts_of`. The *parts* of an array are a list of whatever identifies it, such as
+its shape, labels and cells; they are only hashed, and never read back. This form reflects how the installed version of
+a library stores the data, and `array_cells.py` has one that does not. Journals have digests of both, so neither may
+change.
+
+`copies.py` calls `copy_of`. No library is imported here: if a value exists, its library is already in `sys.modules`.
 """
 
 from __future__ import annotations
@@ -45,6 +48,7 @@ def _pandas_parts(value: Any) -> tuple[str, list[Any]]:
         return "", [value.index, value.name, _column_values(value)]
     if isinstance(value, pandas.Index):
         return "", [list(value.names), _column_values(value)]
+    # What remains are extension arrays, such as those that `_column_values` returns.
     if isinstance(value, pandas.Categorical):
         return f"ordered {value.ordered}", [value.categories, value.codes]
     if isinstance(value.dtype, pandas.DatetimeTZDtype):
@@ -62,7 +66,7 @@ def _column_values(column: Any) -> Any:
 def _polars_parts(value: Any) -> tuple[str, list[Any]]:
     if hasattr(value, "get_columns"):  # a frame
         return "", value.get_columns()
-    if value.dtype.is_temporal():  # Python's types have no nanoseconds
+    if value.dtype.is_temporal():  # use the integer counts, because Python's types have no nanoseconds
         return "", [value.name, str(value.dtype), value.to_physical().to_list()]
     return str(value.dtype), [value.name, value.to_list()]
 
@@ -99,6 +103,7 @@ def copy_of(array: Any, copy_cell: Callable[[Any], Any]) -> Any:
                 copy.flat[index : index + 1] = _object_array([copy_cell(cell)])
         return copy
     pandas = sys.modules["pandas"]
+    # Even a deep copy by pandas shares the Python objects in its cells, so those are copied separately.
     copy = array.copy()
     if isinstance(array, pandas.DataFrame):
         for index, dtype in enumerate(array.dtypes):
