@@ -4,7 +4,10 @@ Some agent frameworks pass no `deps` to a tool, so the tool changes the workflow
 skips the tool and would lose those changes, so the adapter finds the variables here and tracks them as shared state.
 Anything that exists outside the run, such as a module's globals, is left out.
 
-`ModuleScope.reaches` (`calls/describe.py`) says whether an object exists outside the run. An *atom* is an immutable
+For example, a tool that runs ``notes.append(x)`` yields ``notes`` in `CallbackVariables.objects`, and a tool that runs
+``nonlocal count; count += 1`` yields ``count`` in `CallbackVariables.cells`. `agents/_claude/closures.py` uses both.
+
+`ModuleScope.reaches` (`calls/scope.py`) says whether an object exists outside the run. An *atom* is an immutable
 value without parts to search, such as a string; see `_values/inspection/kinds.py`.
 """
 
@@ -29,7 +32,8 @@ class CallbackVariables:
         objects: the objects that the callbacks can change in place, by variable name.
         cells: the closure cells to which the callbacks assign with ``nonlocal``, by variable name.
         seen: every value that the search has visited, by id. Holding the values keeps their ids from being reused.
-        has_installed_callback: whether one of the user's callbacks belongs to an installed package.
+        has_installed_callback: whether one of the user's callbacks belongs to an installed package. Release 0.2.0
+            ignored such callbacks, so the adapter keeps its workers from the run.
     """
 
     objects: dict[str, Any] = field(default_factory=dict)
@@ -90,6 +94,8 @@ class VariableSearch:
         If the callback is the user's and its module is installed, this also sets `has_installed_callback`.
         """
         is_installed = self._scope.is_library(module)
+        # Infrastructure is Python itself, a framework or a well-known client. A decorator's wrapper has
+        # ``__wrapped__``.
         if self._scope.is_infrastructure(module) or (is_installed and "__wrapped__" in attributes_of(callback)):
             return False
         self._variables.has_installed_callback |= is_installed
@@ -102,6 +108,7 @@ class VariableSearch:
             # A variable of a library, or one that exists outside the run, is not tracked. It may still hold a callback.
             if not is_user_callback or self._scope.reaches(cell):
                 self._search(cell.cell_contents)
+            # The function never rebinds the variable, so it can only change the value in place.
             elif not assigns(function.__code__, name):
                 self._add_variable(name, cell.cell_contents)
             elif not any(cell is collected for collected in self._variables.cells.values()):

@@ -3,6 +3,9 @@
 A checkpoint is a JSON value that a long step saves with `current_step().save_checkpoint`, so that its next try can
 continue from there. The checks are in their own module because a step in the worker (`RunningStep`) and a step in a
 process (`ProcessStep`) must apply the same rules.
+
+Both call `check_may_use_checkpoint` before they read or save. To save, they then call `check_no_open_transaction`, and
+either store the result of `dump_checkpoint` or raise `stopped_try_error`.
 """
 
 from __future__ import annotations
@@ -105,7 +108,10 @@ def dump_checkpoint(step: str, value: Any) -> str:
 
 
 def _find_non_json(value: Any, path: str, depth: int) -> tuple[str, str] | None:
-    """Return the path of the first part of a value that is not JSON data, and what is wrong with it; None if all is."""
+    """Return (path, problem) for the first part of a value that is not JSON data; None if the whole value is.
+
+    A tuple is accepted, and is read back as a list.
+    """
     is_finite = isinstance(value, float) and math.isfinite(value)
     if value is None or isinstance(value, int) or is_finite:
         return None

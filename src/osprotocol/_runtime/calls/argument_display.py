@@ -1,7 +1,11 @@
 """Formats a call's arguments for people: in messages, in titles, and in the excerpt that a failure stores.
 
 Nothing here affects a digest. But the results are stored and shown, so they must not reveal a secret or a field that
-the user's serializer encrypts.
+the user's serializer encrypts. `excerpt` shows how the functions combine:
+
+1. `arguments_for_display` turns the arguments into JSON data, and masks the secrets that their classes declare.
+2. `serialized_arguments` supplies the encrypted form of the arguments that have one.
+3. `with_parameter_names` puts names in place of indexes, and masks the secrets that the annotations declare.
 
 An argument's *slot* is its index or its keyword. A *part* is an argument or a field in one, and has a *path* that
 begins with the slot, such as ``0.items[].price``. `arguments.py` finds the parts that differ from a record's.
@@ -55,6 +59,7 @@ def serialized_arguments(
     data, value_by_slot = {}, by_slot(args, kwargs)
     for slot, value in value_by_slot.items():
         form = serialized_form(value, _declared_type(value, function, slot))
+        # `serialized_form` returns the very same object if no serializer changes it.
         if form is not value:
             data[str(slot)] = display_data(form)
     return _without_secrets({str(slot): value for slot, value in value_by_slot.items()}, data)
@@ -72,6 +77,7 @@ def _declared_type(value: Any, function: Callable[..., Any] | None, slot: int | 
     parameters = parameters_of(function)
     # The first candidate receives the argument. ``*args`` or ``**kwargs`` comes last, and takes what is left.
     if isinstance(slot, int):
+        # The kinds before `VAR_POSITIONAL` are those that can be passed by position.
         candidates = [parameter for parameter in parameters if parameter.kind < Parameter.VAR_POSITIONAL][slot:]
         candidates += [parameter for parameter in parameters if parameter.kind is Parameter.VAR_POSITIONAL]
     else:
@@ -85,7 +91,7 @@ def _declared_type(value: Any, function: Callable[..., Any] | None, slot: int | 
 
 
 def with_serialized(parts: dict[str, Any], forms: dict[str, Any]) -> dict[str, Any]:
-    """Return the parts with each value taken from its argument's serialized form, if `forms` has that argument.
+    """Return the parts with their values taken from `forms`, the result of `serialized_arguments`, where it has them.
 
     A path is shortened to where the serialized form ends, because the keys of an encrypted dict are secret too. So
     ``card.number`` becomes ``card`` if the whole card is encrypted.
@@ -93,6 +99,7 @@ def with_serialized(parts: dict[str, Any], forms: dict[str, Any]) -> dict[str, A
     value_by_path: dict[str, Any] = {}
     for path, value in parts.items():
         reached, part = follow_path(path, forms)
+        # An empty path means that `forms` lacks this argument.
         if reached:
             value_by_path[reached] = part
         else:
@@ -103,7 +110,7 @@ def with_serialized(parts: dict[str, Any], forms: dict[str, Any]) -> dict[str, A
 def follow_path(path: str, value: Any) -> tuple[str, Any]:
     """Follow a path into JSON data as far as possible, and return the path that was followed and the value there.
 
-    It stops at the first list: ``0.items[].price`` returns ``0.items`` and all items.
+    The walk stops at the first list: ``0.items[].price`` returns ``0.items`` and all items.
     """
     reached = []
     for name in path.partition("[]")[0].split("."):
@@ -133,9 +140,11 @@ def with_parameter_names(function: Callable[..., Any], parts: dict[str, Any]) ->
     for path, value in parts.items():
         slot, *field_names = path.partition("[")[0].split(".")
         name = names[int(slot)] if slot.isdigit() and int(slot) < len(names) else slot
+        # An annotation that cannot be resolved counts as `Any`. The schema is None if the type declares no secrets.
         annotation = annotations.resolvable(name).get(name, Any)
         schema = schema_with_secrets(annotation) if isinstance(annotation, type) else secrets_of_type(annotation)
-        # A part is secret as a whole if its argument, or a field on the way to it, is declared secret.
+        # A part is secret as a whole if its argument, or a field on the way to it, is declared secret. `branches_at`
+        # returns the schemas that may apply at a path; a union has several.
         is_secret = schema and any(
             is_declared_secret(branches_at(schema, field_names[:depth])) for depth in range(len(field_names))
         )
@@ -153,7 +162,8 @@ def call_title(title: Title, function: Callable[..., Any], args: tuple[Any, ...]
 def excerpt(function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
     """Return a call's arguments for people to read, by parameter name.
 
-    They are in serialized form, have no secrets, and are shortened to fit in `limits.ARGUMENTS_BYTES` as JSON.
+    The arguments are in serialized form, have no secrets, and are shortened to fit in `limits.ARGUMENTS_BYTES` as JSON.
+    If they cannot be made to fit, the result is ``{"…": "…"}``.
     """
     max_bytes = limits.ARGUMENTS_BYTES
     arguments = arguments_for_display(args, kwargs) | serialized_arguments(args, kwargs, function)

@@ -1,17 +1,18 @@
-"""Computes the digests of a call's arguments, and compares them with a record's.
+"""Computes the digests of a call's arguments, and compares them with those of a journal record.
 
-The journal stores only digests. One covers all arguments. If they have several *parts*, each part also gets a short
-digest under its *path*: ``0.amount`` is a field of the first positional argument, and ``0.items[].price`` covers the
-prices of all items together. The first element of a path is the argument's *slot*: its index or its keyword.
+The journal stores only digests, so the digest of a given value must never change. `Arguments.digest` covers all
+arguments. If they have several *parts*, meaning single arguments or fields, `Arguments.parts` also gives each part a
+short digest under its *path*. ``pay(Order(amount=5, items=[...]), note="x")`` has parts such as ``0.amount``,
+``0.items[].price`` (the prices of all items together) and ``note``. A path begins with the argument's *slot*: its index
+or its keyword.
 
-Parts let a message say what differs, and let types gain and lose fields while runs wait. If ``Order(amount=5)`` was
-recorded and a deploy adds ``region: str = "eu"``, the call still matches, but ``Order(amount=5, region="us")`` does
-not. A false mismatch stops a replay, or makes a retry repeat the step; a false match gives the call another call's
-result. Journals store these digests, so the digest of a given value must not change.
+`Arguments.differing` compares the whole digest first, and then the parts. Parts let a message say what differs, and let
+types gain and lose fields while runs wait. If ``Order(amount=5)`` was recorded and a deploy adds ``region: str =
+"eu"``, the call still matches, but ``Order(amount=5, region="us")`` does not. A false mismatch stops a replay, or makes
+a retry repeat the step; a false match gives the call another call's result.
 
-The kind ``record`` means a model or dataclass here, and a *live* value is one that is not data, such as a client.
-
-Earlier releases digested some values differently. *Legacy* refers to 0.2.0, and *old* to 0.1.
+A *live* value is one that is not data, such as a client. Old releases only: in names, *legacy* refers to the digests of
+0.2.0, and *old* to those of 0.1.
 """
 
 from __future__ import annotations
@@ -106,8 +107,10 @@ class Arguments:
     def _read(self, content: BulkContentReader) -> bytes:
         """Convert the arguments with a reader, set `content` and `_data_by_slot`, and return the JSON to digest."""
         self.content = content
+        # ``(None, index)`` is the reader's form of a path: the root, and the key below it.
         args = [content.read(value, (None, index)) for index, value in enumerate(self.args)]
         kwargs = {name: content.read(value, (None, name)) for name, value in self.kwargs.items()}
+        # `live` has (path, value) for each live value that the reader has met.
         for _, live in content.live:
             if issubclass(type(live), Coroutine):
                 raise InvalidValueError("an argument", (("$", f"{live!r} was not awaited"),))
@@ -115,9 +118,10 @@ class Arguments:
         return canonical_json(args[0] if len(args) == 1 and not kwargs else [args, kwargs])
 
     def parts(self) -> str:
-        """Return the digests of the parts, packed for a `Fingerprint`.
+        """Return the digests of the parts, packed into one string for a `Fingerprint`.
 
-        The result is empty if the only part is the first positional argument, or if there are too many parts.
+        The result is empty if the only part is the first positional argument, which `digest` already covers, or if
+        there are too many parts.
         """
         if self.content is None and len(self.args) < 2:
             return ""
@@ -148,6 +152,7 @@ class Arguments:
         """
         if recorded.arguments == self.digest:
             return None
+        # Old releases only: this test for 0.2.0, and the test for 0.1 below.
         if self.has_legacy_digest and any(legacy.differing(recorded) is None for legacy in self._legacy_forms()):
             return None
         differences = self._differing_parts(recorded, self._data_by_slot or by_slot(self.args, self.kwargs))
@@ -157,7 +162,7 @@ class Arguments:
         return differences
 
     def _differing_parts(self, recorded: Fingerprint, data_by_slot: dict[Any, Any]) -> dict[str, Any] | None:
-        """Return what `differing` does, for arguments whose overall digest is known to differ from the record's."""
+        """Compare the parts for `differing`, after the digests of all arguments have turned out to differ."""
         recorded_parts = unpack_parts(recorded.parts)
         current_parts = _part_digests(data_by_slot) if recorded_parts else {}
         if not recorded_parts or len(current_parts) > _MAX_PARTS:
@@ -165,6 +170,7 @@ class Arguments:
         changed_paths = _changed_paths(recorded_parts, current_parts, by_slot(self.args, self.kwargs))
         if not changed_paths:
             return None
+        # The values are for messages, so they come from the display form, in which secrets are masked.
         values = {**arguments_for_display(self.args, self.kwargs), _COUNT_PATH: len(data_by_slot)}
         value_by_path = {}
         for path in changed_paths:
@@ -230,7 +236,7 @@ class Arguments:
         return any(kind_of(value) not in LIVE_KINDS for value in hidden)
 
     def _differing_from_old(self, recorded: Fingerprint, content: BulkContentReader) -> dict[str, Any] | None:
-        """Return what `differing` does, but read the arguments as release 0.1 did."""
+        """Compare the arguments for `differing` again, reading them as release 0.1 did."""
         if any(issubclass(type(live), Iterator) for _, live in content.live):
             return None  # That release digested an iterator's items. Reading them would consume it, so assume a match.
         if recorded.arguments in self.old_digests:
@@ -244,6 +250,7 @@ class Arguments:
 def recorded_argument_count(recorded: Fingerprint) -> int | None:
     """Return how many arguments a recorded call had; None if its fingerprint has no parts."""
     count = unpack_parts(recorded.parts).get(_path_digest(_COUNT_PATH))
+    # This part holds the number itself in hexadecimal, and not a checksum.
     return None if count is None else int(count, 16)
 
 
@@ -256,7 +263,7 @@ def scalar_part_digest(scalar: Any) -> str:
 def is_argument_in(recorded: Fingerprint, slot: str, value: Any, data: Any) -> bool | None:
     """Return whether a recorded call had this argument in a slot; None if the record has no part of it there.
 
-    `value` is the argument itself, and `data` is its JSON data.
+    `value` is the argument itself, and `data` is its JSON data. An argument with too many parts counts as different.
     """
     recorded_parts, current_parts = unpack_parts(recorded.parts), _part_digests({slot: data})
     del current_parts[_COUNT_PATH]
@@ -276,6 +283,7 @@ def _changed_paths(
         value_by_slot: the arguments themselves, whose classes know the defaults and aliases of their fields.
     """
     models = list(_models_in(value_by_slot, ""))
+    # The paths of the fields that have their default values, such as ``0.region``.
     default_paths = list({f"{prefix}{field}" for prefix, model in models for field in fields_at_default(model)})
     classes = {(prefix, type(model)) for prefix, model in models}
     changed = []
@@ -283,6 +291,7 @@ def _changed_paths(
         # Look for the part under its path, and then under the paths that it had before a rename.
         path_digests = chain((path_digest,), map(_path_digest, _former_paths(path, classes)))
         recorded_digest = next((recorded_parts[key] for key in path_digests if recorded_parts.get(key)), None)
+        # The record lacks the part, so it is new. That is a change unless it belongs to a field at its default.
         if recorded_digest is None:
             if not _is_below(path, default_paths):
                 changed.append(path)
@@ -305,6 +314,7 @@ def _former_paths(path: str, classes: set[tuple[str, type]]) -> Iterator[str]:
                 field_path = prefix + name
                 if _is_below(path, [field_path]):
                     rest = path.removeprefix(field_path)
+                    # `keys` are the names under which the field can be read, including its aliases.
                     yield from (f"{prefix}{key}{rest}" for key in field.keys)
 
 
@@ -360,11 +370,14 @@ def _add_checksums(value: Any, path: str, checksum_by_path: dict[str, int]) -> N
             for child in value:
                 _add_checksums(child, f"{path}[]", checksum_by_path)
     else:
+        # The CRC continues from the earlier values with this path, which are those of a list's earlier items.
         checksum_by_path[path] = crc32(repr(value).encode("utf-8", "surrogatepass"), checksum_by_path.get(path, 0))
 
 
 def _add_checksums_by_columns(values: list[Any], path: str, checksum_by_path: dict[str, int]) -> bool:
-    """Do what `_add_checksums` does for each item of a long list, but a column at a time, which is faster.
+    """Add the checksums of a long list's items a column at a time, which is faster than `_add_checksums`.
+
+    A *column* is the list of all values that share a path. The checksums must be exactly those of `_add_checksums`.
 
     Returns False, and adds nothing, if a key such as ``a.b`` gives two columns the same path. The checksum then depends
     on the order of their values, so the caller must go item by item.
@@ -388,6 +401,7 @@ def _find_leaves(values: list[Any], path: str, column_by_path: dict[str, list[An
         NotColumnarError: two columns have the same path.
     """
     classes = set(map(type, values))
+    # Split the dicts by key. An empty dict is a leaf, so it stays in `values`.
     if dict in classes:
         dicts = [value for value in values if type(value) is dict]
         values = [value for value in values if type(value) is not dict or not value]
@@ -395,6 +409,7 @@ def _find_leaves(values: list[Any], path: str, column_by_path: dict[str, list[An
             if len(column_by_path) > _MAX_PARTS:
                 return
             _find_leaves([mapping[name] for mapping in dicts if name in mapping], f"{path}.{name}", column_by_path)
+    # Split the lists that contain dicts. Any other list is a leaf.
     if list in classes and dict in map(type, flatten([value for value in values if type(value) is list])):
         have_dicts = [type(value) is list and dict in map(type, value) for value in values]
         _find_leaves(flatten(compress(values, have_dicts)), f"{path}[]", column_by_path)
@@ -409,6 +424,7 @@ def _models_in(value: Any, path: str, depth: int = 0) -> Iterator[tuple[str, Any
     kind, prefix = kind_of(value), f"{path}." if path else ""
     if depth > limits.JSON_DEPTH or kind == "set":
         return
+    # The kind of a model or dataclass. It is unrelated to the journal's records.
     if kind == "record":
         yield prefix, value
     for name, child in parts_of(value):

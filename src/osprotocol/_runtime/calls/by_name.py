@@ -1,13 +1,20 @@
 """Compares a call's arguments with a record by parameter name, however they were passed.
 
 The digests in `arguments.py` depend on the *spelling* of a call: which arguments are positional, and which are
-keywords. ``pay("ann", 5)`` and ``pay("ann", cents=5)`` have other digests, but are the same call. Names are also needed
-for `ignore_changes`, and to say which argument a deploy has changed.
+keywords. ``pay("ann", 5)`` and ``pay("ann", cents=5)`` have different digests, but are the same call. Names are also
+needed for `ignore_changes`, and to say which argument a deploy has changed.
 
-So a record lists the names of its arguments, each with a `PassedArgument` that says where to find its digest. That is
-normally among the *parts* of the fingerprint, the digests of single arguments and fields. If the parts do not tell the
-arguments apart, each name has a digest of its own. Releases up to 0.3.0 recorded no names, so for their records this
-module tries the possible spellings.
+So `argument_names` returns names to store in a step's record, and `changed_names` later compares a call with them. Each
+name has a `PassedArgument`, which says where the digest of its value is:
+
+    call                           where each argument's digest is
+    pay("ann", 5)                  in the fingerprint's parts, under the argument's slot
+    pay("ann")                     it is the digest of all arguments, since there is only one
+    *args, or too many parts       in `PassedArgument.digest`
+
+*Parts* are the digests of single arguments and fields. An argument's *slot* is its index or its keyword.
+
+Old releases only: up to 0.3.0, records had no names, so `_NamedCall.guess_changes` tries the possible spellings.
 """
 
 from __future__ import annotations
@@ -45,6 +52,7 @@ def argument_names(arguments: Arguments, parameters: ParameterNames, parts: str)
     names = dict.fromkeys(parameters.positional[: len(args)], _BY_POSITION)
     has_name_for_each = len(names) == len(args)
     if kwargs:
+        # This fails if `bind` has put the keywords under other names, as for ``**kwargs``.
         has_name_for_each &= tuple(parameters.bind(args, kwargs)) == (*names, *kwargs)
         names |= dict.fromkeys(kwargs, _BY_KEYWORD)
     if has_name_for_each and parts:
@@ -95,6 +103,7 @@ def spellings(parameters: ParameterNames, value_by_name: Mapping[str, Any]) -> I
 
     For ``pay(account, cents)``, that is ``("ann", 5)``, ``("ann", cents=5)`` and ``(account="ann", cents=5)``.
     """
+    # Only the parameters before the first omitted one can be passed by position.
     leading = list(takewhile(value_by_name.__contains__, parameters.declared))
     for count in range(len(leading), -1, -1):
         keywords = dict(value_by_name)
@@ -107,8 +116,9 @@ def changed_names(
 ) -> set[str] | None:
     """Return the names of the arguments that were changed, added or removed since a record was made.
 
-    Returns None if the record does not prove that all other arguments are equal. For a record without names, several
-    answers may fit. The one with the fewest names outside `ignored`, the step's `ignore_changes`, is chosen.
+    An empty set means that all are equal. None means that the record does not show which arguments differ, which
+    happens only if it has no names. Several answers may fit such a record, and the answer with the fewest names outside
+    `ignored`, the step's `ignore_changes`, is chosen.
     """
     call = _NamedCall(parameters, parameters.bind(arguments.args, arguments.kwargs), parameters.bind(*arguments.data))
     if recorded.details.names:
@@ -152,18 +162,20 @@ class _NamedCall(NamedTuple):
         return is_argument_in(recorded, slot, self.value_by_name[name], self.data_by_name[name])
 
     def guess_changes(self, recorded: Fingerprint, ignored: Collection[str]) -> Iterator[set[str]]:
-        """Yield each set of changed arguments that would explain a record without names.
+        """Old releases only: yield each set of changed arguments that would explain a record without names.
 
         The guesses are that a deploy has added no argument, the ignored ones, all of them, or any single one. For
         example, if ``pay("ann", 5)`` was recorded and the call is ``pay("ann", 5, note="x")``, leaving out ``note``
         reproduces the record, so ``{"note"}`` is yielded. If no guess fits, the call counts as another call.
         """
         given, declared = self.value_by_name, self.parameters.declared
+        # None if the record has no parts, and so does not show the number of its arguments.
         recorded_count = recorded_argument_count(recorded)
         single_names = [{name} for name in declared if name in given]
         for added in (set(), given.keys() & ignored, set(given), *single_names):
             if recorded_count is None or recorded_count == len(given) - len(added):
                 yield from self._changes_besides(added, recorded)
+        # `extra` is the name of the function's ``**kwargs``.
         has_one_parameter = len(declared) == 1 and self.parameters.extra is None
         # If the function takes only one argument, nothing else can have changed.
         if recorded_count is None and has_one_parameter and declared == tuple(given):
@@ -174,6 +186,8 @@ class _NamedCall(NamedTuple):
         order = tuple(name for name in self.parameters.declared if name not in added)
         older_arguments = {name: value for name, value in self.value_by_name.items() if name not in added}
         has_parts = recorded_argument_count(recorded) is not None
+        # The signature before the deploy: the parameters in `order`, and no keyword-only ones, ``*args`` or
+        # ``**kwargs``.
         for spelling in spellings(ParameterNames(order, (), "", None), older_arguments):
             slots = {name: str(index) for index, name in enumerate(order[: len(spelling.args)])}
             is_equal_by_name = {

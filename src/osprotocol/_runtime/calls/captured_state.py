@@ -1,16 +1,20 @@
 """Inspects what a step receives besides the data in its arguments: its ``self``, its closure and live objects.
 
 ``ctx.step(lambda: send(user))`` has no arguments, so only the closure tells one call from another. `CapturedState`
-walks such values without changing them, and collects *facts*, which are mostly pairs of a path and a description.
-`identity.py` digests the facts, and a retry compares the digests. Journals store them, so the facts for a given value
-must not change.
+walks such values without changing them, and collects *facts*, which are mostly pairs of a path and a description. Here,
+the lambda's names and constants go to the group `text`, and the data in ``user`` goes to `held`. `identity.py` digests
+each group, and a retry compares the digests. Journals store them, so the facts for a given value must not change.
 
-A *live* value is one that is not data: a callable, an iterator, or an object such as a client. A value is *named* if a
-variable outside the run holds it; see `scope.py`. The kind ``record`` means a model or dataclass here.
+The walk begins in `CapturedState._add_value`, which dispatches on the value's *kind* (`_values/inspection/kinds.py`).
+An ``atom`` is immutable and has no parts, and a ``record`` is a model or dataclass. The *live* kinds are those that are
+not data: ``callable``, ``iterator`` and ``object``, such as a client. A value is *named* if a variable outside the run
+holds it; see `scope.py`. A path is a linked list of keys, ``(parent's path, key)``, with None as its root.
 
 If the walk misses what distinguishes two calls, a retry may give one call the other's result. So whatever it cannot
 read sets a flag, which can make the retry ask a person. If it includes something that changes by itself, such as a
 counter, the retry asks needlessly, or executes a call again that has moved to another position.
+
+Old releases only: `is_portable=False` and `groups_with_legacy_digest` serve to match the records of 0.2.0.
 """
 
 from __future__ import annotations
@@ -128,6 +132,7 @@ class CapturedState:
         self.lambda_code: CodeType | None = None
         self.is_opaque = self.is_unknown = self.is_cut = self.has_bytecode = self.is_private_cut = False
         self._scope, self._moved, self._is_portable = scope, moved, is_portable
+        # The ids of the functions and objects that were read, so that each is read once and cycles end.
         self._seen: set[int] = set()
         self._parts_left: float = _MAX_PARTS if scope.parts_read < _PARTS_PER_PASS else _REDUCED_MAX_PARTS
 
@@ -158,6 +163,7 @@ class CapturedState:
             is_plain = cls.__module__ == "builtins" or kind_of(value) == "atom"
             if not is_plain and self._is_library(cls.__module__):
                 continue
+            # Walk the value separately, so that all its facts become a single fact of `state`.
             inner = CapturedState(self._scope, self._moved, is_portable=self._is_portable)
             inner.add(value, None)
             self.packages |= inner.packages
@@ -202,6 +208,7 @@ class CapturedState:
         elif kind not in LIVE_KINDS:
             self._add_data(value, path, group, depth)
         elif id(value) in self._seen or depth > _MAX_DEPTH:
+            # Meeting a value again loses nothing, but stopping at the depth limit does.
             self.is_unknown |= depth > _MAX_DEPTH
         elif kind == "callable":
             self._add_callable(value, path, name, group, depth + 1)
@@ -223,8 +230,8 @@ class CapturedState:
 
         The private attributes of such an object are mostly connections, caches and counters.
         """
-        # Release 0.5.0 added no notes about items to exceptions, and an exception must keep the digest that it had
-        # there.
+        # The runtime adds a note to an exception that names its failed item. Leave that out, so that the exception
+        # keeps the digest that it had in release 0.5.0.
         attributes = remove_item_notes(attributes_of(instance))
         if not self._is_library_service(type(instance)):
             return attributes
@@ -247,13 +254,17 @@ class CapturedState:
         group.append((path, content_json))
         if content.has_legacy_digest:
             self.groups_with_legacy_digest |= {"kinds", self._group_name(group)}
+        # An upgrade may change the fields of a framework's model.
         if isinstance(value, BaseModel) and self._scope.is_infrastructure(type(value).__module__):
             self.library_dependent_groups |= {"kinds", self._group_name(group)}
+        # The step gets this very object and not a copy, so the runtime checks afterward whether the step has changed
+        # it.
         if group is self.held and kind_of(value) != "atom":
             self.watched.append((value, content_json))
         self._parts_left = content.parts_left
         if self._parts_left < 0:
             raise TooLargeError
+        # `types` has what JSON omits, such as classes and time zones.
         self._kinds_for(group).extend(content.types)
         if kind_of(value) != "atom":
             # A tuple cannot change, but its items may.
@@ -297,12 +308,15 @@ class CapturedState:
             if not str(type(owner).__module__).startswith("osprotocol.agents."):
                 self._add_value(owner, (path, "self"), group, depth)
             function = getattr(function, "__func__", function)
+        # A method with `@step`: describe the user's function inside the wrapper.
         if type(function) is StepMethod:
             function = function.__wrapped__
+        # `origin` is the function's qualified name, after the name of its file.
         origin, package = origin_of(function)
         kinds = self._kinds_for(group)
         module = getattr(function, "__module__", None)
         if isinstance(function, FunctionType) and function.__code__.co_name == "<lambda>":
+            # Only the step's own lambda goes to `text`. A lambda in a closure counts like the other values there.
             is_step_function = path is None
             self._add_lambda(function.__code__, path, self.text if is_step_function else group)
         elif module != "builtins" and self._scope.is_library(str(module)):
@@ -355,6 +369,7 @@ class CapturedState:
             return
         self._seen.add(id(function))
         self.mutable.append(function)
+        # A closure variable that belongs to the scope exists outside the run, and so says nothing about this call.
         parts = {key: cell.cell_contents for key, cell in cells_of(function) if not self._scope.has_cell(cell)}
         parts |= {str(index): default for index, default in enumerate(function.__defaults__ or ())}
         parts |= function.__kwdefaults__ or {}
@@ -385,6 +400,7 @@ class CapturedState:
             self.library_dependent_groups.add("attributes")
         if issubclass(cls, BaseException):
             attributes["args"] = instance.args
+        # A class that is written in C keeps its state where no attribute shows it.
         elif is_native(cls):
             self.is_opaque = True
             self.is_unknown |= _compares_by_value(cls)

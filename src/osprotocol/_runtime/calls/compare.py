@@ -1,24 +1,27 @@
-"""Decides which record belongs to a call: the one at its position, or one that an earlier attempt left.
+"""Decides which record belongs to a call: the record at its position, or a record that an earlier attempt left.
 
-In a replay, the record at a call's position must be that call's. If it is not, the code has changed, and
-`Matcher.compare` returns a `Conflict`. Changed code may replace a step that has only failed, and may ask an open
-question in other words; any other conflict stops the run.
+`Matcher` changes only memory. `operations/matching/recorded_calls.py` and `operations/steps/reuse.py` act on its
+answers, and ask in this order:
 
-A retry executes again what failed, so the code after the failure may take another path, and its records lose their
-positions. They go into two pools of `History`. A *reusable* record is one whose effect may have happened, so the same
-call takes its outcome at any position. An *undone* record is a step without a valid outcome, so the same call executes
-it again under its old idempotency key. A false match skips an effect and a false mismatch repeats one, so a person
-decides about an uncertain `Match`.
+1. `compare`, for each call. The record at the call's position must be that call's. Otherwise the code has changed, and
+   the result is a `Conflict`, which stops the run unless the call may replace the record.
+2. After a retry, if the position has no record: `find_reusable` and `find_undone` for a step, or `take_moved_answer`
+   and `take_reusable` for other operations. A person decides about an uncertain `Match`, because a false match skips an
+   effect and a false mismatch repeats one.
+3. `take_key`, before a step is executed that may need another idempotency key than that of its position.
 
-`MatchResult` grades a match, from OTHER through the uncertain CHANGED and ALIKE to SAME; `identity.py` has the rules.
+A ``find_`` method leaves the record where it is, and a ``take_`` method removes it, so that no other call gets it.
 
-A record is *provisionally matched* if it was given to a call with other arguments, because of `ignore_changes` or a
-person's ``accept``. Suppose the journal has ``send("Hi")``, and new code calls ``send("Hello")`` there with that
-argument ignored. If the code later calls ``send("Hi")`` after all, the record went to the wrong call, and a person
-decides.
-
-An *interrupted* step is one that was running when its worker stopped. This module changes only memory;
-`operations/matching/recorded_calls.py` acts on its answers.
+- To *claim* a record is to make a call at its position. This is unrelated to a worker's claim on a run.
+- A retry may take another path, so it moves records from their positions into two *pools* of `History`. The same call
+  takes the outcome of a *reusable* record at any position, and executes an *undone* step again under its old
+  idempotency key. That is unrelated to the undos of a saga.
+- An *interrupted* step was running when its worker stopped. A *tentative* record is of a step that waits for its next
+  try, or of a request whose answer no code has seen.
+- `MatchResult` grades a match: OTHER < CHANGED < ALIKE < SAME. The middle two are *uncertain*; see `identity.py`.
+- A record is *provisionally matched* if it was given to a call with other arguments, because of `ignore_changes` or a
+  person's ``accept``. Suppose the record of ``send("Hi")`` goes to ``send("Hello")``. If the record's *own call*,
+  ``send("Hi")``, comes later after all, the match was wrong, and a person decides.
 """
 
 from __future__ import annotations
@@ -84,17 +87,17 @@ class Matcher:
     """Assigns records to the calls of one pass. `core/accounting.py` finds the records that no call claims.
 
     Attributes:
-        new_calls: the calls without a record, by position. They must wait until all records are claimed.
+        new_calls: the calls that had no record during the replay, by position. They wait until all records are claimed.
         replaced: the positions at which changed code has replaced an operation that had started.
         diverged_hosts: the position of each `ctx.host` whose code has taken another path than in the earlier attempt.
             Its requests do not reuse earlier answers.
-        provisional_matches: the provisionally matched records whose own call has not come, by (kind, name, digest of
-            the arguments).
-        _all_provisional_matches: the same, including those whose own call has come.
+        provisional_matches: the provisionally matched records whose own call has not come, by *call key*: (kind, name,
+            digest of the arguments).
+        _all_provisional_matches: the same, including the records whose own call has come. `take_accepted` needs those.
         loose_match_count: how many calls have kept their records although an ignored argument or a sleep's duration has
             changed. The fewer, the better the code fits the journal.
-        wrongly_matched_positions: the positions at which a provisional match has proved wrong: those of the record and
-            of its own call.
+        wrongly_matched_positions: where a provisional match has proved wrong: the positions of the record and of its
+            own call. `_runtime/replay_check.py` reads them.
     """
 
     def __init__(self, caller: Caller) -> None:
@@ -110,20 +113,25 @@ class Matcher:
     def compare(self, position: str, call: OperationCall) -> Recorded | Conflict | None:
         """Claim the record at a position, and compare it with the call that the code makes there.
 
-        Returns:
-            The record if the call may use it, a `Conflict` if it belongs to another call, or None if the call is new
-            there.
+        the journal has                                   result
+        no record, or only a question about this call     None: the call is new
+        the same name and arguments                       the record
+        the same name, and a difference that is safe      the record; see `_tolerate_other_arguments`
+        another call, but a person has accepted it        the record, provisionally matched
+        another call                                      a `Conflict`
         """
         cursor = self._caller.cursor
         recorded = self._history.recorded.get(position)
-        has_provisional_match = False
+        was_own_record_given_away = False
         if self.provisional_matches:
-            has_provisional_match = self._settle_provisional_match(position, call, recorded)
+            was_own_record_given_away = self._settle_provisional_match(position, call, recorded)
         if recorded is None:
             if not cursor.is_caught_up:
                 self.new_calls[position] = call
             return None
         cursor.claim(position)
+        # In a retry, a person let this call use the outcome of a call with other arguments. Restore that provisional
+        # match.
         if recorded.borrowed is not None:
             self.match_provisionally(recorded.borrowed)
         if recorded.is_attention:
@@ -134,7 +142,7 @@ class Matcher:
         if parts is None:
             self._note_same_call(position, call, recorded)
             return recorded
-        if self._tolerate_other_arguments(call, recorded, may_borrow=not has_provisional_match):
+        if self._tolerate_other_arguments(call, recorded, may_borrow=not was_own_record_given_away):
             return recorded
         return self._accept_or_conflict(call, recorded, parts)
 
@@ -144,16 +152,16 @@ class Matcher:
         If the journal has a second record of the call at its position, that match did no harm, and is forgotten.
         Otherwise both positions are added to `wrongly_matched_positions`.
         """
-        key = self._provisional_key(call)
-        if key is None:
+        call_key = self._provisional_key(call)
+        if call_key is None:
             return False
         has_second_record = (
             at_position is not None and at_position.name == call.name and call.differing(at_position) is None
         )
         if has_second_record:
-            del self.provisional_matches[key]
+            del self.provisional_matches[call_key]
         else:
-            self.wrongly_matched_positions |= {self.provisional_matches[key].position, position}
+            self.wrongly_matched_positions |= {self.provisional_matches[call_key].position, position}
         return True
 
     def _note_same_call(self, position: str, call: OperationCall, recorded: Recorded) -> None:
@@ -169,9 +177,10 @@ class Matcher:
         """Let a call keep its record despite other arguments if that is safe, and return whether it is.
 
         It is safe for an interrupted step of the same code, and if only arguments in `ignore_changes` differ. The
-        second case is a provisional match. `may_borrow` is False to forbid that, for a call whose own record is
-        elsewhere.
+        second case is noted as a provisional match. Pass False for `may_borrow` to forbid that, if the call's own
+        record is elsewhere.
         """
+        # `has_written` says that the running code is the same source that began the record.
         is_edited = not self._caller.has_written(recorded)
         if recorded.is_interrupted and not is_edited:
             # The same code has passed other arguments, so it is not deterministic. The step runs again, with a warning.
@@ -196,6 +205,7 @@ class Matcher:
         """
         if self._is_accepted(call, recorded):
             return self.match_provisionally(recorded)
+        # The last field of a `Conflict` says whether the call may replace the record without a person's answer.
         if recorded.is_interrupted:
             return Conflict(recorded, parts, self._may_displace(recorded, call))
         is_from_other_code = recorded.code != self._caller.workflow.code
@@ -211,20 +221,24 @@ class Matcher:
         return not (is_unused and is_still_called(recorded, call, self._caller))
 
     def _may_displace(self, interrupted: Recorded, call: OperationCall) -> bool:
-        """Return whether a call may take the position of an interrupted step.
+        """Return whether a call may take the position of an interrupted step without a person's answer.
 
         That step then keeps its idempotency key for when its own call comes. For example, a deploy inserts ``log()``
-        before an interrupted ``charge()``. If the code still mentions ``charge``, ``log`` takes the position. If it
-        does not, ``log`` may be ``charge`` under a new name, and a person decides. A wrong True would run the
-        interrupted step again under a new key.
+        before an interrupted ``charge()``. If the code still mentions ``charge`` (`Caller.may_call`), ``log`` takes the
+        position. If it does not, ``log`` may be ``charge`` under a new name, and a person decides. A wrong True would
+        run the interrupted step again under a new key.
         """
         if not interrupted.digest:
             return False  # Without a digest, the step's own call could not be recognized at another position.
         if interrupted.name == call.name:
             # A record without a code version was inherited by a retry, which asks before it executes the call.
             return interrupted.code is None
+        # This is no rename if the code is unchanged, or if the call's step has an interrupted record among the undone
+        # steps.
         if self._caller.has_written(interrupted) or self._history.undone.interrupted(call.name, interrupted.position):
             return True
+        # The call's step may itself have been interrupted at a position that the code has yet to reach. Its key is tied
+        # to that position, and here it would get a new one.
         has_key_elsewhere = any(
             record.name == call.name and record.is_interrupted for record in self._caller.cursor.unclaimed.values()
         )
@@ -241,9 +255,9 @@ class Matcher:
         if not self.provisional_matches:
             return None
         for arguments_digest in call.spelled_digests():
-            key = (call.kind, call.name, arguments_digest)
-            if key in self.provisional_matches:
-                return key
+            call_key = (call.kind, call.name, arguments_digest)
+            if call_key in self.provisional_matches:
+                return call_key
         return None
 
     def match_provisionally(self, recorded: Recorded) -> Recorded:
@@ -252,9 +266,9 @@ class Matcher:
         Only steps and child runs that may have had an effect are tracked, because repeating any other does no harm.
         """
         if recorded.is_call and recorded.may_have_effect:
-            key = _call_key_of(recorded)
-            self.provisional_matches[key] = recorded
-            self._all_provisional_matches[key] = recorded
+            call_key = _call_key_of(recorded)
+            self.provisional_matches[call_key] = recorded
+            self._all_provisional_matches[call_key] = recorded
         return recorded
 
     def take_provisional(self, call: OperationCall) -> Match | None:
@@ -270,12 +284,15 @@ class Matcher:
         A hosted position derives from the call's arguments, so an edited call shows up as a new call of the same name.
         The edit is used for the advice in the mismatch, which names the arguments to ignore.
         """
+        # The position of the group that directly contains the record; None if the record is no hosted step or child
+        # run.
         host = group_of(missing.position) if host_of(missing.position) and missing.kind in ("step", "child") else None
         edits = []
         for position, call in self.new_calls.items():
             if group_of(position) == host and call.name == missing.name:
                 edit = edit_of(missing, call)
                 has_more_to_ignore = not edit.names.issubset(edit.ignored)
+                # Without a `decorator`, no option of `@step` or `@task` would help.
                 if has_more_to_ignore and edit.decorator:
                     edits.append(edit)
         return min(edits, key=lambda edit: len(edit.names), default=None)
@@ -314,7 +331,16 @@ class Matcher:
     def find_reusable(self, call: DescribedStep) -> Match | None:
         """Return the reusable record whose outcome is, or may be, that of a step's call; None if the call must run.
 
-        The record stays in the pool. Unless the match is `MatchResult.SAME`, a person must decide.
+        The record stays in the pool. Unless the match is `MatchResult.SAME`, a person must decide. The first search
+        covers the call's position and its digest:
+
+            best match found     result
+            SAME                 that match, but ALIKE if `_may_be_lookalike`
+            ALIKE                that match
+            CHANGED or none      None if the call repeats an undone step; else the best match of a wider search
+
+        An uncertain match with a failure that may be retried is dropped, because executing the call is safe in either
+        case.
         """
         reusable = self._history.reusable
         match = _best_match(chain(reusable.at(call.position), _equal_records(reusable, call)), call)
@@ -328,7 +354,7 @@ class Matcher:
             return None  # The call more likely repeats the failed step, which the retry is meant to execute.
         if is_weak:
             match = _best_match(chain(reusable.at(call.position), _similar_records(reusable, call)), call)
-        # If the uncertain record is a failure that may be retried, executing the call is safe in either case.
+        # A ``terminal`` failure is one that must not be retried automatically.
         failure = None if match is None else match.recorded.failure
         is_tried_again = failure is not None and not failure.get("terminal")
         return None if is_tried_again else match
@@ -339,7 +365,7 @@ class Matcher:
         return undone.recorded if undone is not None and undone.verdict >= MatchResult.ALIKE else None
 
     def take_key(self, call: DescribedStep, recorded: Recorded | None, root: str) -> tuple[str | None, Recorded | None]:
-        """Choose the idempotency key of a step that is about to be executed.
+        """Choose the idempotency key of a step that is about to be executed, and take its undone record, if any.
 
         A call keeps the key that it had in an earlier attempt, even at another position. But if a different call has
         used the key of this position, the two must not share it. For example, ``pay(5)`` failed at position 1 under the
@@ -353,14 +379,16 @@ class Matcher:
             root: the prefix of the run's keys.
 
         Returns:
-            The key, or None for the usual one that derives from the position. And the record whose digest the call's
-            new records must keep, or None.
+            A pair. The first item is the key, or None for the usual ``ROOT:POSITION``. The second is the record whose
+            digest the call's new records must keep, or None if they get the call's own digest.
         """
+        # The step has begun at this position, for example with a try that failed, and simply continues.
         if recorded is not None and not recorded.is_interrupted:
             return _idempotency_key_of(recorded, root), recorded
         undone = self._take_undone(call, recorded, root)
         if undone is not None:
-            # With the old digest, a replay sees that this call has taken the key.
+            # If the digests differ for a harmless reason (`Identity.variants`, `ignore_changes`), keep the old digest.
+            # A replay then sees that this call has taken the key.
             is_variant = any(undone.digest == variant.digest for variant in call.identify().variants)
             keeps_digest = is_variant or call.ignores_changes(undone)
             return _idempotency_key_of(undone, root), undone if keeps_digest else None
@@ -369,6 +397,7 @@ class Matcher:
             recorded = next(reversed(self._history.undone.at(call.position)), None)
         if recorded is not None:
             return _idempotency_key_of(recorded, root), None
+        # The call is new. It gets the key of its position, unless an earlier call may have used that.
         if not self._history.is_key_used(call.position):
             return None, None
         text = f"{call.name} {call.arguments.digest}{call.identify().stable_digest}"
@@ -391,7 +420,10 @@ class Matcher:
         return undone
 
     def take_reusable(self, position: str, call: OperationCall) -> Recorded | None:
-        """Remove and return the reusable record of a call; None if there is none. For steps, see `find_reusable`."""
+        """Remove and return the reusable record of a call; None if there is none. For steps, see `find_reusable`.
+
+        The search is by digest first, and `OperationCall.can_reuse` has the last word on each candidate.
+        """
         reusable = self._history.reusable
         record = reusable.take(position, call.kind, call.name, call.digest, call.can_reuse)
         if record is None:
@@ -418,21 +450,27 @@ class Matcher:
         answer = next(filter(call.can_reuse, in_branch), None)
         if answer is None or answer.position == position:
             return None
+        # A request's name is its sort. Only a person's answer, and not a message, depends on the work before it.
         if call.name != "message" and not _has_repeated_calls_before(history, answer):
             return None
         history.reusable.remove(answer)
         return answer
 
     def note_divergence(self, position: str) -> None:
-        """Add a `ctx.host` to `diverged_hosts` if one of its steps does not reuse the outcome at its position."""
+        """Note that the step at a position has found nothing to reuse.
+
+        If it is in a `ctx.host`, and an earlier attempt has left a record there that did not fail, the host joins
+        `diverged_hosts`.
+        """
         host = host_of(position)
         if host and any(record.failure is None for record in self._history.reusable.at(position)):
             self.diverged_hosts.add(host)
 
     def find_cut_off(self, position: str, call: OperationCall) -> Match | None:
-        """Return an uncertain match if the same at-most-once step was cut off at this position, with other arguments.
+        """Return an uncertain match if the same at-most-once step was stopped midway at this position; otherwise None.
 
-        Such a step may have had its effect, so the new call is not executed without asking.
+        That step had other arguments. It may have had its effect (`is_in_doubt`), so the new call is not executed
+        without asking.
         """
         for step in self._history.reusable.at(position):
             if step.is_in_doubt and step.name == call.name:
@@ -452,6 +490,7 @@ class Matcher:
             subject = f"the outcome that was accepted for {call.kind} {call.name!r}"
             raise InvalidValueError(subject, (("$", "was given to another call meanwhile; retry the run"),))
         is_same_call = accepted.fingerprint.arguments in call.spelled_digests()
+        # If the record has other arguments, its own call may still come.
         return accepted if is_same_call else self.match_provisionally(accepted)
 
 
@@ -475,6 +514,7 @@ def _equal_records(pool: ReusableRecords, call: DescribedStep) -> Iterable[Recor
     name, identity = call.name, call.identify()
     for variant in (identity, *identity.variants):
         yield from pool.with_digest(name, variant.digest)
+    # Old releases only: the records of 0.1 have nothing but a digest of the arguments.
     if pool.has_old_steps:
         for old_digest in dict.fromkeys(identity.arguments.old_digests):
             yield from pool.with_arguments(name, old_digest)
@@ -484,8 +524,9 @@ def _similar_records(reusable: ReusableRecords, call: DescribedStep) -> Iterable
     """Yield the records with another digest that may still be of this call."""
     identity = call.identify()
     yield from reusable.with_arguments(call.name, identity.arguments.digest)
+    # A deploy may have added fields to an argument's type, or removed some.
     yield from reusable.with_other_parts(call.name, identity.fingerprint)
-    # Release 0.2.0 with other libraries may have given these arguments any digest, so no index helps.
+    # Old releases only: 0.2.0 with other libraries may have given these arguments any digest, so no index helps.
     if identity.arguments.has_legacy_digest:
         yield from reusable
 
@@ -520,6 +561,7 @@ def _has_repeated_calls_before(history: History, answer: Recorded) -> bool:
     approval was for the first draft, so it must be asked again. In a `ctx.host` the order of calls is unknown, so the
     result is always False. A wrong False only asks a person twice.
     """
+    # Positions compare as tuples of numbers. A record that is still in a pool is one that the retry has not repeated.
     since, until = numbers_of(history.reusable.last_taken_position), numbers_of(answer.position)
     # Look back as far as the last reused record, or to the start if that did not come before the answer.
     if since >= until or are_concurrent(history.reusable.last_taken_position, answer.position):

@@ -1,13 +1,17 @@
 """Describes the calls that a workflow makes, so that a later pass or attempt can recognize them.
 
-`OperationCall` is the interface through which `compare.py` asks any call whether a record is its own. `DescribedStep`
-implements it for steps, and the operations package does so for child runs, requests and sagas. `Caller` holds what all
-calls of one pass depend on. This module also re-exports the digest functions that the rest of the runtime needs.
+A *call* is one use of an operation by the running code, and a *record* (`Recorded`) is what the journal has of an
+earlier call. For each call, the code in `_runtime/operations/` creates an `OperationCall`, which is a `DescribedStep`
+for a step. `Matcher` (`compare.py`) then asks that object whether a record is its own, chiefly through `has_name_of`
+and `differing`. `Caller` holds what all calls of one pass depend on.
 
 A *spelling* is a way to pass the same arguments: ``pay("ann", 5)`` and ``pay("ann", cents=5)`` have different digests,
-but are the same call. A *part* is a single argument or field, named by a path such as ``order.amount``. After a retry,
-a record that has lost its position is *reusable* if a call may take its outcome, and *undone* if its step failed and is
-to be executed again.
+but are the same call. A *part* is a single argument or field, named by a path such as ``order.amount``. A *plain
+function* is fully identified by its name, unlike a lambda, a closure or a bound method. A step is *interrupted* if it
+was running when its worker stopped. After a retry, a record that has lost its position is *reusable* if a call may take
+its outcome, and *undone* if its step failed and is to be executed again.
+
+The names in `__all__` that are not defined here are re-exported for the rest of the runtime.
 """
 
 from __future__ import annotations
@@ -109,14 +113,14 @@ class Commits(Protocol):
 
 @dataclass(slots=True)
 class Caller:
-    """What the calls of one pass depend on besides their arguments.
+    """What the calls of one pass depend on besides their arguments. Each `Attempt` has a single `Caller`.
 
     Attributes:
         workflow: the workflow whose function is running.
         run_id: the id of the run.
         history: the records of earlier passes and attempts.
         cursor: how far this pass has replayed them.
-        commits: the writes of this pass.
+        commits: the attempt's `WriteBuffer`, which shows whether this pass has written anything.
         initial_variables: the context variables as they were when the workflow's function was called.
         hosting: a context variable that is set in the tasks of a `ctx.host`.
         generated_values: None until the code calls `ctx.uuid()`, `ctx.random()` or `ctx.now()`.
@@ -150,13 +154,14 @@ class Caller:
         return self._scope or ModuleScope(self.workflow.function)
 
     def has_written(self, recorded: Recorded) -> bool:
-        """Return whether a record was begun by this same version of the workflow's source."""
+        """Return whether the running code is the same source that began a record, so that no edit lies between them."""
         return self.is_source_version(recorded.source_version)
 
     def is_source_version(self, source_version: str | None) -> bool:
         """Return whether a recorded source version is that of the running code.
 
-        For a workflow that declares a version, the source must be the same too, unless only that version was recorded.
+        A source version is ``DIGEST`` of the source, or ``VERSION/DIGEST`` if the workflow declares a version.
+        `Workflow.code` is then the bare ``VERSION``, which matches the records that have nothing more.
         """
         return source_version in (self.workflow.code, self.workflow._source_version)
 
@@ -171,6 +176,7 @@ class Caller:
             self._used_names_by_skipped_step[besides.name] = names_used(
                 self.workflow.function, self.scope, besides.name
             )
+        # A `ctx.start` is recorded as a step, whose name is this prefix followed by the workflow's name.
         name = (recorded.name or "").removeprefix(START_STEP)
         if recorded.kind == "request" and recorded.begun is not None:
             name = decode(recorded.begun.value).get("prompt", "")
@@ -245,6 +251,7 @@ class OperationCall:
     @property
     def fingerprint(self) -> Fingerprint:
         """The call's `digest`, parsed into its fields."""
+        # The second argument says whether the call is a `ctx.start`, whose digest has a further field.
         return parse_fingerprint(self.digest or "", self.name.startswith(START_STEP))
 
     @property
@@ -253,9 +260,10 @@ class OperationCall:
         return describe(self.kind, self.name)
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
-        """Return the parts that differ from the record's, with their current values by path; None if the call matches.
+        """Decide whether the call's arguments match a record's, and return None if they do.
 
-        The result can be empty although the call differs, so compare it with None.
+        Otherwise, return the parts that differ, with their current values by path. That dict can be empty, so compare
+        the result with None.
         """
         return None
 
@@ -265,7 +273,11 @@ class OperationCall:
         return None
 
     def changed(self, recorded: Recorded) -> set[str] | None:
-        """Return the names of the arguments that differ from the record's; None unless the others are proven equal."""
+        """Return the parameter names of the arguments that differ from a record's, for `ignore_changes` and for advice.
+
+        An empty set means that all arguments are equal. Unlike in `differing`, None means "unknown": the record does
+        not show which arguments differ.
+        """
         return None
 
     def by_name(self) -> dict[str, Any]:
@@ -291,11 +303,11 @@ class OperationCall:
         yield self.fingerprint.arguments
 
     def has_name_of(self, recorded: Recorded) -> bool:
-        """Return whether a record is of the same operation, whatever its arguments."""
+        """Return whether a record has this call's kind, and its present or former name. Arguments are not compared."""
         return recorded.kind == self.kind and (recorded.name == self.name or self.had_name(recorded))
 
     def had_name(self, recorded: Recorded) -> bool:
-        """Return whether a record with another name belongs to this step all the same."""
+        """Return whether a record with another name belongs to this operation all the same, as after a rename."""
         return False
 
     def can_reuse(self, offered: Recorded) -> bool:
@@ -342,15 +354,25 @@ class OperationCall:
 
 
 class DescribedStep(OperationCall):
-    """The call of a step. Its methods without a docstring override those of `OperationCall`.
+    """The base class for the call of a step. `StepCall` (`operations/steps/call.py`) adds the execution.
 
-    At first, `digest` covers only the data in the arguments, which is enough for a replay. `complete` adds the more
-    expensive digests when the call turns out not to be replayed.
+    The description is built in stages, because a replay needs only the first:
+
+    1. The constructor sets `digest` to that of the data in the arguments. For a call that an old release has recorded
+       in another form, `describe_as` then starts over.
+    2. If the call is not replayed, and a retry has left records, `adopt_earlier_spelling` may replace `arguments` and
+       `name`. That leaves `digest` stale until the next stage.
+    3. `complete` computes the full `digest`, `names` and `copies`. `StepCall.prepare_records` performs stages 2 and 3.
+
+    `PlainTaskCall` (`operations/steps/task_call.py`) calls the cheaper `describe_data` as stage 3, and later
+    `describe_as` and `complete` if it needs the full digest. Methods without a docstring override those of
+    `OperationCall`.
 
     Attributes:
+        arguments: the code's own objects with their digest, in the spelling that is recorded.
         copies: the step's own copies of the arguments; None before they are made, and if all are positional scalars.
         identity: the cached result of `identify`. It is dropped when the step begins to execute.
-        names: the argument names for the call's records; None before `complete`, and if there are no arguments.
+        names: the argument names for the call's records; None before stage 3, and if there are no arguments.
     """
 
     __slots__ = ("arguments", "caller", "copies", "definition", "identity", "names", "position")
@@ -364,12 +386,14 @@ class DescribedStep(OperationCall):
 
     def complete(self) -> None:
         """Compute the full digest and the argument names for the call's records, and copy its arguments."""
+        # `origin` has the digests of a plain function's name and package. It is None for any other callable.
         arguments, origin = self.arguments, self.definition.origin
         has_only_scalars = arguments.content is None
         if has_only_scalars and origin and not self.caller.variables_set_by_code():
             # A plain function with scalar arguments captures nothing. `Identity` would compute the same digest at
             # several times the cost.
             parts = arguments.parts()
+            # This is the text that `format_fingerprint` (`stored/fingerprints.py`) would return.
             self.digest = arguments.digest + parts + format_origin(origin)
         else:
             identity = self.identify()
@@ -379,7 +403,7 @@ class DescribedStep(OperationCall):
             self.copies = copy_arguments(arguments.args, arguments.kwargs)
 
     def describe_data(self) -> None:
-        """Compute the digests and names of the arguments for the records, but no identity and no copies."""
+        """Set `digest` and `names` from the data in the arguments alone, without an identity and without copies."""
         parts = self.arguments.parts()
         self.digest = self.arguments.digest + parts
         self.names = argument_names(self.arguments, self.definition.parameters, parts)
@@ -391,6 +415,7 @@ class DescribedStep(OperationCall):
         would otherwise find no record, and pay again. The function's own name is tried too; see `had_name`.
         """
         function_name = getattr(self.definition.function, "__name__", "")
+        # The step's name comes first, and equal names are tried only once.
         for name in dict.fromkeys((self.name, function_name)):
             spelling = self._earlier_spelling(name)
             if spelling is None:
@@ -426,25 +451,34 @@ class DescribedStep(OperationCall):
         return self.identity
 
     def describe_as(self, definition: StepDefinition, arguments: Arguments) -> None:
-        """Describe the call by an equivalent definition and arguments, such as those that an old release recorded."""
+        """Replace the definition and arguments with equivalent ones, and reset `digest` to that of the arguments' data.
+
+        This does not clear `identity` or `copies`. A caller that has already computed them must see to that.
+        """
         self.definition, self.arguments = definition, arguments
         self.name, self.digest = definition.options.name, arguments.digest
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
         """Return the parts that differ from the record's, by paths with parameter names; None if the call matches.
 
-        Another spelling is no difference. Two differences outside the arguments are reported too: ``function`` if an
-        edit has replaced the lambda or object of an interrupted step, and ``closure`` if the record comes from an
-        earlier run and the closure contains the id of this run.
+        case                                                            result
+        other arguments                                                 {"order.amount": 6}
+        the same arguments in another spelling                          None
+        an edit has replaced an interrupted step's lambda or object     {"function": NAME}
+        an earlier run's record, but the closure has this run's id      {"closure": ID}
+        anything else                                                   None
         """
-        # Releases up to 0.3.0 recorded only the name of an interrupted step, so there is nothing to compare.
+        # Old releases only: up to 0.3.0, the record of an interrupted step had no digest to compare.
         parts = None if recorded.digest is None else self.arguments.differing(recorded.fingerprint)
         if parts is not None:
+            # The digests differ, but an empty set proves that each parameter has the same value.
             is_only_respelled = self.changed(recorded) == set()
             return None if is_only_respelled else with_parameter_names(self.definition.function, parts)
         caller = self.caller
         if recorded.completed is None and self._is_other_function(recorded):
             return {"function": self.name}
+        # A record without a code version was inherited from the run that this one retries or forks. The check is
+        # skipped if a release up to 0.2.0 has executed this chapter (`has_old_claim`).
         is_inherited = caller.has_read_new_id and recorded.code is None and not caller.history.has_old_claim
         return {"closure": caller.run_id} if is_inherited and self._closure_contains(caller.run_id) else None
 
@@ -478,6 +512,7 @@ class DescribedStep(OperationCall):
         return has_function_name and not self.caller.may_call(recorded, self)
 
     def mentions(self, text: str) -> bool:
+        """Return whether a text occurs in the arguments, the closure or the attributes of the step's objects."""
         return (
             super().mentions(text)
             or self._closure_contains(text)
@@ -487,6 +522,8 @@ class DescribedStep(OperationCall):
     def _is_other_function(self, recorded: Recorded) -> bool:
         """Return whether an edit has put another lambda or object in the place of an interrupted step."""
         is_edited = recorded.is_interrupted and recorded.digest and not self.caller.has_written(recorded)
+        # `in_place=False` denies the record the benefit of its position, so an object with other attributes counts as
+        # another.
         return bool(is_edited) and self.identify().compare(recorded, in_place=False) is MatchResult.OTHER
 
     def _closure_contains(self, text: str) -> bool:

@@ -31,8 +31,8 @@ class Edit(NamedTuple):
     """A change to the name or the arguments of a call, at any position.
 
     Attributes:
-        old: the name in the record.
-        new: the name in the code.
+        old: the name of the step or workflow in the record.
+        new: its name in the code.
         names: the names of the arguments that differ.
         decorator: ``step`` or ``task``, if an option of that decorator lets the call keep its record; otherwise None.
         ignored: what the step's `ignore_changes` already names.
@@ -60,6 +60,7 @@ class Edit(NamedTuple):
 
 def accepted_edits(accepts: Accepts, source_version: str) -> Iterator[Edit]:
     """Yield the edits that people have accepted for this source version since the run's last recorded operation."""
+    # `unused` has the events of the answers ``accept`` on which the run has yet to act.
     for accept in accepts.unused.values():
         stored = decode(accept.value).get("edit") if accept.source_version == source_version else None
         if stored:
@@ -73,8 +74,11 @@ def edit_of(recorded: Recorded, call: OperationCall) -> Edit:
     The edit names a decorator only if an option can help. That needs a step or task that the user has written, and a
     record that proves which arguments have changed.
     """
+    # A `ctx.start` is recorded as a step, whose name is this prefix followed by the workflow's name.
     old, new = ((name or "").removeprefix(START_STEP) for name in (recorded.name, call.name))
+    # The parts of the arguments that differ, by path; None if the arguments match.
     differing = call.differing(recorded)
+    # None unless the call executes a step or a task.
     step = call.step
     changed: set[str] | None = set()
     if differing is not None:
@@ -111,11 +115,13 @@ def decorator_advice(edits: Iterable[Edit]) -> Iterator[str]:
         if names:
             options.append(f"ignore_changes={tuple(sorted(names))!r}".replace("'", '"'))
         line = f"@{edit.decorator}({', '.join(options)})"
+        # Nothing more has to be ignored, so the edit is only a rename.
         if names.issubset(edit.ignored):
             yield f"If {edit.new} is {edit.old} under a new name, give it {line}; otherwise use ctx.patched(...)"
         else:
             condition = "Alternatively" if edit.old == edit.new else f"Or, only if {edit.new} is {edit.old} renamed"
-            # The consequence comes first, so that no shortened text offers the option without it.
+            # `_prices.IGNORE_CHANGES` states the consequence of the option. It comes first, so that no shortened text
+            # offers the option without it.
             yield (
                 f"{condition}, {_prices.IGNORE_CHANGES}, if you give {edit.new} {line}. "
                 "That suits a reworded text, but never an offset, an id or an amount"

@@ -1,24 +1,26 @@
 """Decides whether an earlier attempt made the same call of a step, so that a retry may reuse its result.
 
 Equal JSON arguments do not prove that two calls are the same: ``ctx.step(alice.notify)`` and ``ctx.step(bob.notify)``
-have no arguments at all. So a fingerprint also has digests of the step's function, closure and live objects, which
-`CapturedState` collects. There is one digest for each *group* of facts, because a difference proves more in some groups
-than in others:
+have no arguments at all. So `CapturedState` (`captured_state.py`) collects facts about the step's function, its closure
+and its *live* objects, which are those that are not data. `Identity` stores a digest of each *group* of facts, because
+a difference proves more in some groups than in others. The first group that differs decides:
 
-- ``text``, the code of a lambda or the topic of an agent: a difference proves another call.
-- ``kinds``, the names of functions and types: another call, unless a deploy may have renamed them.
-- ``held``, the data in a closure: another call.
-- ``attributes``, those of live objects: another call, unless the record is at the same position.
-- ``names``, ``state`` and ``private``: a difference proves nothing.
+    group        facts                                          a difference means
+    text         a lambda's code, an agent's topic              OTHER
+    names        the outside variables that hold the objects    CHANGED
+    kinds        the names of functions and types               OTHER; CHANGED if shared, or after a deploy
+    held         the data in a closure                          OTHER; CHANGED if shared
+    attributes   the attributes of live objects                 OTHER; CHANGED if shared, or at the same position
+    state        context variables, where code is defined       CHANGED
+    private      the private data of library objects            CHANGED, but ignored if they are all shared
 
-``kinds``, ``held`` and ``attributes`` prove nothing either if the call receives a *shared* object: one that exists
-outside the run, so that anyone may have changed it.
+*Shared* means that the call receives an object that exists outside the run, so that anyone may have changed it. A wrong
+SAME skips an effect, and a wrong OTHER repeats one. Whatever is not proven therefore gets CHANGED or ALIKE, for which
+the retry asks a person.
 
-A wrong `MatchResult.SAME` skips an effect, and a wrong `MatchResult.OTHER` repeats one. Whatever is not proven
-therefore gets one of the two results in between, for which the retry asks a person.
-
-Begin with `Identity.compare`. Before it applies these rules, it removes the differences that have a harmless cause: a
-renamed function, a package that is installed differently (`Identity.variants`), or an upgrade.
+Begin with `Identity.compare`, which `Matcher` (`compare.py`) calls. It first removes the differences that have a
+harmless cause, and then applies the table in `_compare_digests`. In names, *legacy* refers to release 0.2.0, and *old*
+to 0.1.
 """
 
 from __future__ import annotations
@@ -102,19 +104,25 @@ class Identity:
         *,
         is_portable: bool = True,
     ) -> None:
+        # `content` has what the arguments' JSON omits; None if they are positional scalars. `origin` has the digests of
+        # a plain function's name and package; None for a lambda, a closure or a bound method.
         content, origin = arguments.content, definition.origin
         self.arguments = arguments
         self.scope = scope
         self._code = code
         self._definition = definition
         self._variables = variables
+        # How much the pass had read before this call; see `_variant`.
         self._parts_read = scope.parts_read
         self.captured_state = captured_state = CapturedState(scope, moved, is_portable=is_portable)
-        # A plain function has an `origin`, which identifies it completely, so only the arguments need inspecting.
+        # An `origin` identifies the function completely, so then only the arguments need inspecting.
         captured_state.add(None if origin else definition.function, content)
         captured_state.add_variables(*variables)
         self.has_legacy_digest = bool(captured_state.groups_with_legacy_digest) or arguments.has_legacy_digest
+        # Old releases only: the flag `is_portable` tells today's digests from those of 0.2.0, where the two may differ.
         may_differ_from_0_2_0 = self.has_legacy_digest or (content is not None and content.has_array)
+        # What could not be read: something that rarely matters, such as a lock (opaque); something that decides the
+        # result, such as an iterator's items (unknown); or all the rest, because reading stopped early (cut).
         flags = IdentityFlags(
             is_opaque=captured_state.is_opaque,
             is_unknown=captured_state.is_unknown,
@@ -123,6 +131,7 @@ class Identity:
             is_portable=may_differ_from_0_2_0 and is_portable and not captured_state.has_bytecode,
         )
         self._name_digest, package_digest = origin or ("", "")
+        # The types and the mapping keys in the arguments count too, as `type_lines` and `key_lines`.
         self._digests = IdentityDigests(
             kinds=self._name_digest + _digest(captured_state.kinds, content.type_lines if content else ()),
             state=package_digest + _digest(captured_state.state),
@@ -214,11 +223,15 @@ class Identity:
         """Return how closely the call matches a record.
 
         `in_place` says that the record was made at the call's own position, which is evidence for the same call.
+
+        After the arguments, three harmless causes of a difference are removed in turn: a renamed function, a package
+        that is installed differently, and an upgrade of Python or a library. Only the last leaves the result uncertain.
         """
         fingerprint = record.fingerprint
         stored = fingerprint.identity
         if self.arguments.differing(fingerprint) is not None:
-            # Other data proves another call, unless release 0.2.0 may have digested this data with other libraries.
+            # Other data proves another call. Old releases only: 0.2.0 may have digested the same data with other
+            # libraries.
             is_portable = stored is not None and stored.flags.is_portable
             may_have_legacy_digest = not is_portable and self.arguments.may_match_legacy_digest(fingerprint)
             return MatchResult.CHANGED if may_have_legacy_digest else MatchResult.OTHER
@@ -233,12 +246,16 @@ class Identity:
         excused_groups = self._version_dependent_groups(closest, stored, record)
         excused = stored._replace(**{group: getattr(current, group) for group in excused_groups})
         has_comparable_variant = any(variant.is_fully_comparable for variant in (self, *self.variants))
+        # A variant that treats a library as the user's code may read an object that this identity finds opaque.
         is_fully_covered = has_comparable_variant and not closest.captured_state.is_private_cut and stored == current
         result = closest._compare_digests(record, excused, in_place, is_fully_covered)
         return result if excused == stored else min(result, MatchResult.CHANGED)
 
     def _closest_variant(self, arguments_digest: str, stored: IdentityDigests) -> Identity:
-        """Return this identity or one of its variants, whichever has the most digests in common with a record."""
+        """Return this identity or one of its variants, whichever has the most digests in common with a record.
+
+        The variants with the record's `arguments_digest` are preferred.
+        """
         variants = [self, *self.variants]
         with_same_arguments = [variant for variant in variants if variant.arguments.digest == arguments_digest]
 
@@ -265,6 +282,7 @@ class Identity:
     def _version_dependent_groups(self, closest: Identity, stored: IdentityDigests, record: Recorded) -> set[str]:
         """Return the names of the groups whose digests may differ only because Python or a library was upgraded."""
         groups = set(closest.captured_state.library_dependent_groups)
+        # Old releases only: either side may have the digests of 0.2.0, which depended on versions.
         if not (stored.flags.is_portable and closest._digests.flags.is_portable):
             groups |= self.captured_state.groups_with_legacy_digest | closest.captured_state.groups_with_legacy_digest
             # If this Python gives the recorded text to a lambda of the file, no upgrade has changed that text.
@@ -280,7 +298,7 @@ class Identity:
 
     @cached_property
     def _legacy_lambda_digests(self) -> set[str]:
-        """The ``text`` digests that release 0.2.0 would give the lambdas in the step's file, on this Python.
+        """Old releases only: the ``text`` digests that 0.2.0 would give the lambdas in the step's file, on this Python.
 
         Empty unless the step is a lambda.
         """
@@ -308,6 +326,7 @@ class Identity:
         current = self._digests
         if stored.text != current.text:
             return MatchResult.OTHER
+        # Each flag counts if the record or the call has it.
         either_flags = IdentityFlags._make(map(or_, stored.flags, current.flags))
         # Digests of an incomplete reading depend on where it stopped, so they prove nothing either way.
         if either_flags.is_cut:
@@ -315,6 +334,7 @@ class Identity:
         by_difference = self._result_of_first_difference(record, stored, in_place)
         if by_difference is not None:
             return by_difference
+        # No group differs. What remains is whether the digests have seen enough.
         if either_flags.is_unknown:
             return MatchResult.ALIKE
         if in_place:
@@ -359,7 +379,10 @@ class Identity:
         return None
 
     def _compare_arguments_only(self, recorded: Fingerprint, in_place: bool) -> MatchResult:
-        """Compare the call with a record that has only the digest of its JSON arguments, as release 0.1 wrote."""
+        """Compare the call with a record that has only the digest of its JSON arguments, which are known to match.
+
+        Such records come from release 0.1, and from the shortcut for tasks in `operations/steps/task_call.py`.
+        """
         arguments = self.arguments
         has_undigested_data = arguments.has_iterator or arguments.has_data_without_json
         if in_place:

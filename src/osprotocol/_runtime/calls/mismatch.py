@@ -1,13 +1,19 @@
 """The results of a comparison other than "the same call", and the requests that put them to a person.
 
-A *mismatch* arises in a replay: the code and its journal disagree, so the run stops and asks for attention. `Matcher`
-finds a `Conflict`, and `difference_of` turns it into a `Difference`, which has the wording and the advice. Where it is
-safe, a person may answer ``accept``, which lets the record stand for the changed call.
+A *mismatch* arises in a replay, when the code and its journal disagree:
+
+1. `Matcher.compare` (`compare.py`) returns a `Conflict`.
+2. `difference_of` turns that into a `Difference`, which has the wording and the advice. `difference_after_crash` and
+   `type_mismatch` describe two other causes.
+3. `core/attention.py` stops the run, and asks a person with the difference's `prompt` and `payload`. Where it is safe,
+   the person may answer ``accept``, which lets the record stand for the changed call.
 
 An *uncertain match* arises in a retry: a `Match` says that a call may or may not be one that an earlier attempt made,
 and `uncertain_call_request` asks whether to execute it.
 
-The payloads of these requests are stored and public, so their keys must not change.
+A *part* is an argument or a field in one, named by a path such as ``order.amount``. An *interrupted* step was running
+when its worker stopped. `_prices` has the sentences that state the consequence of each answer. The payloads of the
+requests are stored and public, so their keys must not change.
 """
 
 from __future__ import annotations
@@ -148,6 +154,7 @@ def advice_for(differences: Sequence[Difference]) -> list[str]:
         if not difference.is_same_code and not difference.remedy and is_position(difference.key)
     ]
     edits = [difference.edit for difference in edited if difference.edit is not None and difference.edit.decorator]
+    # A mere rename needs only `name=`. For any other edit, a patch is the safe advice.
     needs_patch = not all(difference.edit and difference.edit.is_rename for difference in edited)
     return [*remedies, *([PATCH_ADVICE] if needs_patch else []), *decorator_advice(edits)]
 
@@ -162,13 +169,16 @@ def difference_of(
     """
     recorded, parts, may_replace = conflict
     position = recorded.position
+    # Show the parts that differ, or all arguments if the name differs. Encrypted fields stay encrypted.
     arguments = with_serialized(call.show() if parts is None else parts, call.serialized())
     in_journal, in_code = recorded.description, call.description
     text = f"At position {position}, the journal has {in_journal}, but the code has {in_code}"
+    # The names of the changed parameters; None if the record does not show them.
     changed = call.changed(recorded) if recorded.kind == call.kind and recorded.digest else None
     if parts is not None and in_journal == in_code:
         in_code = f"{in_code} with other arguments ({', '.join(_paths_to_name(arguments, changed))})"
         text = f"At position {position}, the code has {in_code} than the journal"
+    # The code of a retry or fork has read `ctx.id`, which may explain the other arguments.
     if parts is not None and caller.has_read_new_id:
         text = f"{text}. {NEW_ID_ADVICE}"
     # The payload is stored, and a secret that is passed to a step must never be.
@@ -256,7 +266,7 @@ def _can_answer(recorded: Recorded, call: OperationCall) -> bool:
     """Return whether the answer to a recorded request could stand for another request.
 
     An approval never can. Nor can a message that was awaited under another description, since its own wait may come
-    later.
+    later. The `name` of a request is its sort, such as ``approval`` or ``message``.
     """
     if "approval" in (recorded.name, call.name):
         return False
@@ -270,6 +280,7 @@ def _can_take_key(interrupted: Recorded, call: OperationCall) -> bool:
     """
     if not interrupted.digest:
         return True  # The step's arguments were not recorded, so nothing speaks against it.
+    # An empty set proves that all arguments are equal, whereas None would mean that this is unknown.
     return interrupted.name != call.name and call.changed(interrupted) == set()
 
 
@@ -300,8 +311,9 @@ class Match(NamedTuple):
 
     Attributes:
         recorded: the record.
-        verdict: how certain the match is.
+        verdict: how certain the match is. With CHANGED or ALIKE, a person decides; see `identity.py`.
         reason: if the arguments differ, why that does not prove another call. It completes a sentence of the prompt.
+            With None, the prompt gives a general reason for the verdict.
     """
 
     recorded: Recorded

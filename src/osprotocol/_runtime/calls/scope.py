@@ -1,11 +1,18 @@
 """Finds the objects that exist outside a workflow's runs, such as a client in a variable of its module.
 
 Such an object outlives a pass, and other runs may change it. If a step receives the module's ``mailer``, whose counter
-has gone up since the failed attempt, the retry still makes the same call. So `CapturedState` identifies the object by
-the variable's name, and `Identity` does not take a change in it as proof of another call.
+has gone up since the failed attempt, the retry still makes the same call. `ModuleScope` answers two questions:
 
-The searches here are bounded, and run none of the user's code. An object that they miss is treated as the run's own, so
-a change in it can make a retry execute a step again.
+- `name_of`: does a variable hold the object, directly or one level down? `CapturedState` (`captured_state.py`) then
+  identifies the object by that name, and not by its content.
+- `reaches`: is the object anywhere below a variable? `Identity` (`identity.py`) then does not take a change in it as
+  proof of another call.
+
+The searches are bounded, and run none of the user's code. An object that they miss is treated as the run's own, so a
+change in it can make a retry execute a step again.
+
+Of the results of `kind_of`, ``atom`` is an immutable value without parts, ``record`` a model or dataclass, and
+``object`` an instance that is not data, such as a client. `object_id` returns an object's address, like `id`.
 """
 
 from __future__ import annotations
@@ -47,8 +54,8 @@ class ModuleScope:
         package: the top-level package of the workflow, which never counts as a library.
         parts_read: how many parts of objects `CapturedState` has read in this pass. Above a limit, each call reads
             fewer.
-        has_incompatible_lineage: whether release 0.2.0 would identify a task in a `ctx.host` of this pass differently.
-            If so, its workers must not replay the records of such tasks.
+        has_incompatible_lineage: old releases only: whether 0.2.0 would identify a task in a `ctx.host` of this pass
+            differently, so that its workers must not replay the task's records. `hosting/lineage.py` sets it.
         _globals: the namespaces of the modules.
         _cells: the closure variables as (name, cell), by the id of the cell.
     """
@@ -104,11 +111,13 @@ class ModuleScope:
 
         The module is that of the holder's class if the object is an attribute of a live object, and otherwise empty.
         """
+        # A cell is not set if its variable has been deleted, or has yet to be assigned.
         variables = [(name, cell.cell_contents) for name, cell in self._cells.values() if is_set(cell)]
         for namespace in self._globals:
             # Copy the items first, because a thread may be changing the module. The test skips names like `__doc__`.
             variables += [variable for variable in tuple(namespace.items()) if variable[0][:2] != "__"]
-        # The list keeps the values alive, so that no other object can get one of their addresses.
+        # The list has (name, module, value). As an attribute, it keeps the values alive, so that no other object can
+        # get one of their addresses.
         self._named = [(name, "", value) for name, value in variables]
         for name, holder in variables:
             if type(holder) not in _CLASSES_WITHOUT_MEMBERS:
@@ -154,7 +163,8 @@ class ModuleScope:
     def _referents_of(self, value: Any) -> Any:
         """Return the objects that the search continues with from a value.
 
-        It does not enter libraries' modules and classes, iterators, or the objects of osprotocol and asyncio.
+        The search does not enter libraries' modules and classes, iterators, or the objects of osprotocol and asyncio.
+        Of a function, it follows only the closure.
         """
         cls, kind = type(value), kind_of(value)  # `isinstance` would evaluate a lazy object
         if cls is FunctionType:
@@ -169,6 +179,9 @@ class ModuleScope:
         self, instance: Any, answer_by_id: dict[int, bool], skips: Callable[[Any], bool] | None = None
     ) -> bool:
         """Return whether an object has no client, lock, function or iterator in it, at any depth. Loggers are ignored.
+
+        The code that tracks changes to objects (`_runtime/shared_state.py`, `operations/steps/single_use.py`) uses this
+        to decide whether private attributes count.
 
         Args:
             instance: the object to search.
@@ -192,6 +205,7 @@ class ModuleScope:
             unvisited = {id(part): part for _, part in parts if type(part) not in SCALARS and id(part) not in seen}
             seen.update(unvisited)
             pending += unvisited.values()
+        # True also holds for everything inside the object, whereas False was cached only for the object itself.
         answer_by_id |= dict.fromkeys(seen, True)
         return True
 

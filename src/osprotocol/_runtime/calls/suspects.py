@@ -6,8 +6,11 @@ same call may have other arguments: an edit of the code, the run's new id, or ot
 `ctx.random()` and `ctx.now()`. A record that a rule finds is a *suspect*, and a person decides whether to execute the
 call.
 
-A false suspect costs a needless question, and a missed one repeats an effect. The candidates are the records that have
-lost their positions in the retry, and that no call has taken yet.
+`operations/requests/uncertain_calls.py` calls `find_suspects` for a call that has no record. A false suspect costs a
+needless question, and a missed one repeats an effect. The candidates are the records that have lost their positions in
+the retry, and that no call has taken yet: `History.reusable` has those whose outcome a call may take, and
+`History.undone` the steps that are to be executed again. A record is from *other code* if the workflow's source has
+changed since, which is when `Caller.has_written` is false.
 """
 
 from __future__ import annotations
@@ -35,10 +38,14 @@ of their records."""
 
 
 def find_suspects(caller: Caller, position: str, call: OperationCall) -> list[Match]:
-    """Return an uncertain match for each record that a call may repeat; an empty list if the call is new."""
+    """Return an uncertain match for each record that a call may repeat; an empty list if the call is new.
+
+    The first reason that applies decides. An edit yields a single suspect, and the other two reasons may yield several.
+    """
     for find, reason in _EDIT_RULES:
         if (record := find(caller, position, call)) is not None:
             return [Match(record, MatchResult.CHANGED, reason)]
+    # The code has read the new `ctx.id`, and a piece of that id occurs in the call's data.
     if caller.has_read_new_id and any(map(call.mentions, _pieces_of_id(caller))):
         return _uncertain_matches(_with_earlier_id(caller, call), f"it has the id of this run: {NEW_ID_ADVICE}")
     return _uncertain_matches(_with_shifted_generated_values(caller, call), _SHIFTED_VALUES_REASON)
@@ -63,7 +70,10 @@ def _with_same_name_at(caller: Caller, position: str, call: OperationCall) -> li
 
 
 def _interrupted_under_other_code(caller: Caller, position: str, call: OperationCall) -> Recorded | None:
-    """Return a call of the same step that was interrupted under other code. An edit may have changed its arguments."""
+    """Return a record of the same step that was running when a worker with other code stopped; None if there is none.
+
+    An edit may have changed the step's arguments since.
+    """
     interrupted = caller.history.undone.interrupted(call.name, position)
     return next((step for step in interrupted if not caller.has_written(step)), None)
 
@@ -74,13 +84,15 @@ def _with_ignored_changes(caller: Caller, position: str, call: OperationCall) ->
     if step is None or not step.options.ignore_changes:
         return None
     ignored = step.options.ignore_changes
+    # The arguments that must be equal. They serve to filter the records cheaply, before the full comparison.
     compared = {name: value for name, value in call.by_name().items() if not step.parameters.covers(ignored, name)}
     at_position = _with_same_name_at(caller, position, call)
     elsewhere = with_equal_scalars(compared, caller.history.reusable.with_name(call.kind, call.name))
     for record in chain(at_position, elsewhere):
         if record.may_have_effect and call.ignores_changes(record):
             return record
-    # A record without argument names may not show which arguments differ. At the same position, suspect it.
+    # Old releases only: a record without argument names may not show which arguments differ, and `changed` then returns
+    # None. At the same position, suspect that record.
     unnamed = (record for record in at_position if record.details.names is None)
     return next((record for record in unnamed if call.changed(record) is None), None)
 
@@ -99,6 +111,7 @@ def runs_of_other_code(caller: Caller, call: OperationCall) -> list[Recorded]:
     They cannot be looked up by digest, because a new default changes the digests of all inputs.
     """
     oldest = islice(caller.history.reusable.with_name(call.kind, call.name), _MAX_INPUTS)
+    # Only the record of a `ctx.run` or `ctx.start` has a `run_id`.
     started = (record for record in oldest if record.run_id and record.may_have_effect)
     return [record for record in started if not caller.has_written(record)]
 
@@ -134,7 +147,11 @@ def _differs_only_in(texts: tuple[str, ...], call: OperationCall, recorded: Reco
 
 
 def _with_shifted_generated_values(caller: Caller, call: OperationCall) -> Iterable[Recorded]:
-    """Return the records whose code may have seen other generated values than the current task has."""
+    """Return the records whose code may have seen other results of `ctx.uuid()`, `ctx.random()` or `ctx.now()`.
+
+    `generated_values.py` decides that from a checksum in each record. `Caller.generated_values` is None until the code
+    has generated a value.
+    """
     if caller.generated_values is None or not caller.generated_values.are_uncertain:
         return ()
     return filter(caller.generated_values.may_have_shifted, _with_same_name(caller, call))

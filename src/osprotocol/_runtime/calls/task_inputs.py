@@ -5,6 +5,9 @@ input includes defaults, so a deploy that adds a parameter or changes a default 
 calling code is the same. Comparing argument by argument lets such a call keep its record, and makes `ignore_changes`
 work for tasks. If an argument wrongly counts as changed, a replay stops with a mismatch, and a retry may start the task
 again.
+
+`operations/children/run_call.py` stores `input_names` in the caller's record, and later calls `changed_inputs`. The
+*current* input (`data`) is what the code passes now, and the *stored* input is that of the run that it started before.
 """
 
 from __future__ import annotations
@@ -64,6 +67,7 @@ def changed_inputs(task: Workflow[..., Any], data: bytes, recorded: Recorded, st
     # An argument is unchanged after all if its stored value, or its absence, loads as the current value.
     for name in changed & current_arguments.keys():
         if name not in recorded_digests:
+            # The parameter is new, so test whether the code passes its default.
             earlier_field = {}
         elif isinstance(stored_arguments, dict) and name in stored_arguments:
             earlier_field = {name: stored_arguments[name]}
@@ -83,6 +87,8 @@ def _recorded_digests(recorded: Recorded, stored: Any) -> dict[str, str] | None:
 
 def _union_layouts(data: str | bytes) -> dict[str, Layout]:
     """Return which classes each argument contains, for the arguments with a union that JSON alone leaves ambiguous."""
+    # The provenance is the part of the input's type metadata that says which class wrote each value. The entry
+    # `KEYS_LABEL` of its layout has a nested layout for each argument.
     provenance = provenance_of(data)
     layouts = provenance.layout.get(KEYS_LABEL, {})
     # A layout is a nested structure, so its text is searched for the classes that share their JSON with another.
@@ -117,7 +123,10 @@ def _is_unchanged_with(workflow: Workflow[..., Any], data: bytes, name: str, rep
 
 
 def without_positional_count(data: str | bytes) -> bytes:
-    """Return an input without the field that says how many arguments were passed by position."""
+    """Return an input without the field `POSITIONAL`, which says how many arguments were passed by position.
+
+    That lets the caller compare two inputs whose arguments were only passed in different ways.
+    """
     text = data.encode() if isinstance(data, str) else data
     # That field comes last. The text is edited in place, because decoding it would drop the type metadata.
     return re.sub(rb',"%s":\d+(?=}\s*$)' % POSITIONAL.encode(), b"", text)

@@ -1,8 +1,8 @@
-"""Reproduces how the first release identified calls, retried steps and presented outcomes, for its runs.
+"""Old releases only: reproduces how the first release identified calls, retried steps and presented outcomes.
 
 The first release is early 0.1 (commit 376b92e). Workflow code may have passed an error's text or an approval on to a
 step, where it became part of the step's digest. So a replay must get such values exactly as they were, or the call
-would no longer match its record.
+would no longer match its record. The functions are independent, and `_runtime/operations/` calls each where it applies.
 """
 
 from __future__ import annotations
@@ -33,6 +33,7 @@ def step_backoff_us(retry: Retry, n: int, fraction: float) -> int:
 
     Options that the user omitted mean no backoff, no cap and no jitter. `fraction` is the random number for the jitter.
     """
+    # `_defaulted` names the options that the user omitted. They get that release's defaults instead of today's.
     options = {
         name: old_default if name in retry._defaulted else getattr(retry, name)
         for name, old_default in RETRY_DEFAULTS.items()
@@ -53,8 +54,10 @@ def partial_step(
         fn: the partial.
         old_digest: returns that release's digest of the remaining arguments. It is called only if needed.
     """
+    # A retry may have moved the record from its position to the `reusable` or `undone` records.
     records = (history.recorded.get(position), *history.reusable.at(position), *history.undone.at(position))
     steps = (record for record in records if record is not None and record.kind == "step")
+    # An old digest covers only the JSON of the arguments.
     old_calls = {(step.name, step.digest) for step in steps if step.has_old_digest}
     if not old_calls:
         return None
@@ -80,6 +83,7 @@ def child_digest(named_input: bytes) -> str:
     of the only parameter (``7``), or ``null`` without one.
     """
     value = named_input.decode().partition(":")[2].removesuffix("}")
+    # The JSON text is digested as a single string argument. `first` selects the digest of early 0.1.
     return arguments_digest((value or "null",), {}, first=True)
 
 
@@ -120,4 +124,5 @@ def restore_error_text(error: StepFailedError | ChildFailedError | InputExpiredE
             text = f"run {run_id}: approval {error.outcome}: {error.reason or 'no reason given'}"
         case _:
             assert_never(error)
+    # `_verbatim` replaces the message that the error would compose from its fields.
     error._verbatim = " ".join(text.splitlines())

@@ -1,9 +1,10 @@
-"""Computes the digests of arguments as earlier releases did, so that their records still match their calls.
+"""Old releases only: computes the digests of arguments as those releases did, so that their records still match.
 
 Journals contain these digests, so the results must never change. Two releases digested only the JSON of the arguments:
 early 0.1 (376b92e), which the parameter `first` selects, and late 0.1 (62416b8). Both represented a value without a
 JSON form by the name of its class alone, and early 0.1 did so for binary data too. `Pandas2Content` covers a later
-case, the data frames of release 0.2.0.
+case, the data frames of release 0.2.0. `Arguments` (`calls/arguments.py`) falls back on these digests when today's
+digest differs from a record's.
 """
 
 from __future__ import annotations
@@ -45,6 +46,7 @@ def arguments_digest(args: tuple[Any, ...], kwargs: dict[str, Any], *, first: bo
         encoded = _canonical_json(args[0], first)
     elif not kwargs and SCALARS.issuperset(map(type, args)):
         is_ascii = all(arg.isascii() for arg in args if type(arg) is str)
+        # The star keeps ``f(1, 2)`` apart from ``f([1, 2])``.
         encoded = b"*" + (to_json(args) if is_ascii else _canonical_json(args, first))
     else:
         encoded = _canonical_json([args, kwargs], first)
@@ -92,6 +94,7 @@ def to_old_json_data(value: Any, first: bool = False, hidden: list[Any] | None =
     except (PydanticSerializationError, ValueError):
         if isinstance(value, bytes) and not first:
             return f"<bytes {hashlib.sha256(value).hexdigest()}>"
+    # The value has no JSON form, or contains an iterator, so its class stands for it.
     if hidden is not None:
         hidden.append(value)
     return f"<{_RECORDED_MODULES.get(cls.__module__, cls.__module__)}.{cls.__qualname__}>"
@@ -115,6 +118,7 @@ def _field_names(cls: type, first: bool) -> list[str]:
         names = [field.name for field in fields(cls)] if is_dataclass(cls) else []
     is_ours = first and cls.__module__.startswith("osprotocol.")
     added_in_late_0_1 = _ADDED_FIELDS.get(cls.__name__, "").split() if is_ours else ()
+    # These fields were added after 0.1, so neither build had them.
     added_later = NEWER_FIELDS.get((cls.__module__, cls.__name__), ())
     if added_later and cls.__name__ == "RunOptions":
         added_later += ("by",)  # This field was added in 0.2.0.
@@ -141,6 +145,7 @@ class Pandas2Content(BulkContentReader):
         name = type(value).__name__
         if "StringArray" in name and hasattr(value, "dtype"):
             value = value.to_numpy(object, na_value=self._missing_value)
+        # In NumPy, the kind ``m`` is a duration, and ``M`` is a time.
         elif self._in_ns and name == "ndarray" and value.dtype.kind in "mM":
             with suppress(OverflowError):  # pandas 2 had no times outside this range.
                 value = value.astype(f"{value.dtype.kind}8[ns]")

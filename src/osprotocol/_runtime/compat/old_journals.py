@@ -1,8 +1,11 @@
-"""Infers facts that the journals of earlier releases do not record, but that a replay or a retry needs.
+"""Old releases only: infers facts that their journals do not record, but that a replay or a retry needs.
 
-Several of these concern *generated values*, the results of `ctx.uuid()`, `ctx.random()` and `ctx.now()`. Releases up to
-0.2.0 derived them from their positions, which a retry can shift. Later releases derive them from a counter. *Hosted*
-code runs in a `ctx.host`.
+Two of the functions concern *generated values*, the results of `ctx.uuid()`, `ctx.random()` and `ctx.now()`. Releases
+up to 0.2.0 derived them from their positions, which a retry can shift. Later releases derive them from a counter.
+
+A retry *sets aside* the failed operation and those after it: their records lose their positions, and move to
+`History.reusable` or `History.undone`. `History.displaced` has the steps among them, by their former positions.
+`FIRST_FORMAT` is the journal format of the releases up to 0.2.0.
 """
 
 from __future__ import annotations
@@ -25,6 +28,7 @@ def counts_generated_values(history: History, state: RunState) -> bool:
         return True
     # "countsDraws" is the stored flag which says that the source of a retry or fork counted its generated values.
     has_old_source = state.is_copied and not decode(state.origin).get("countsDraws")
+    # `has_old_claim` says that a release up to 0.2.0 has executed this chapter.
     return not (history.has_old_claim or has_old_source)
 
 
@@ -36,6 +40,7 @@ def may_have_generated_values(history: History) -> bool:
     the answer is True. A wrong True only makes the retry treat changed arguments as uncertain, and ask a person.
     """
     records = (*history.reusable, *history.undone, *history.displaced.values())
+    # The kind ``value`` is that of a generated value. The failure is at the earliest of the other positions.
     positions = {record.position for record in records if record.kind != "value"}
     failure = min(positions, key=numbers_of, default="")
     if failure not in history.displaced or any(record.position == failure for record in history.reusable):
@@ -53,6 +58,7 @@ def was_answer_skipped(history: History, request: Recorded) -> bool:
 
     The replay must then not insist that the code calls that request again.
     """
+    # The event that closed the request. Events are numbered in the order of the journal.
     closed = history.answered.get(request.position)
     if closed is None or request.format > FIRST_FORMAT or not host_of(request.position):
         return False
