@@ -34,8 +34,8 @@ A note can only select from the tables in this module, so loading never imports 
 does not fit the loaded value is ignored, because the type may have changed since, or a receiver may declare another
 type than the sender had.
 
-Older workers ignore or reject a new note, so `_lifecycle/value_formats.py` keeps them away from a run that has one; see
-`is_too_new_for_0_3`. A *record* is an object with named fields, such as a model.
+The workers of older releases cannot apply a new note. `_lifecycle/value_formats.py` asks the last two functions of this
+module whether a value has such a note. A *record* is an object with named fields, such as a model.
 """
 
 from __future__ import annotations

@@ -23,7 +23,7 @@ the container or object that was changed. Stored steps have these forms, so thei
 `PatchWriter._change` writes these forms, and `PatchReader._prepare` tells them apart by their keys.
 
 Except for a set, ``was`` is a checksum of what the change replaced, by which a replay notices that it overwrites
-something else. For example, ``deps.cart["tea"] = 2`` becomes ``{"at": ["deps", ".cart"], "set": {"tea": 2}, "was": N}``.
+something else. So ``deps.cart["tea"] = 2`` becomes ``{"at": ["deps", ".cart"], "set": {"tea": 2}, "was": 123}``.
 
 Values are tagged JSON (see `tagged/data.py`). Where `PatchWriter` writes them, an object that was already in the shared
 data becomes a reference, ``{"$type": "at", "value": PATH}``, so it keeps its identity. Keys, the members of sets and

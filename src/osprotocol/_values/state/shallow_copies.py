@@ -76,7 +76,6 @@ def copy_shallowly(value: Any, *, is_public: bool) -> ShallowCopy:
     if is_public:
         attributes = public_attributes(attributes)
     parts = _compound_parts(items) + _compound_parts(attributes)
-    # A record that also has items, because it derives from a container, is not plain.
     is_whole_record = kind == "record" and items is None and not is_public
     is_plain = (type(value) in _BUILTINS or is_whole_record) and LIVE_KINDS.isdisjoint(map(kind_of, parts))
     size = 1 + len(attributes) + len(items or ()) // _ITEMS_PER_ATTRIBUTE

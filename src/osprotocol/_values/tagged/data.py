@@ -12,8 +12,8 @@ other keys of a tagged object are:
     fields   the attributes; a model also has ``set`` (the fields that were set), ``extra`` and ``private``
 
 The form depends on the value's *kind*, which `inspection/kinds.py` assigns; the table below has all kinds. The *parts*
-of a value are its items and attributes. Shared and cyclic references survive: mutable objects are numbered from 0 in the
-order in which they are written, and ``{"$type": "same", "value": 3}`` refers to number 3. `TaggedWriter` and
+of a value are its items and attributes. Shared and cyclic references survive: mutable objects are numbered from 0 in
+the order in which they are written, and ``{"$type": "same", "value": 3}`` refers to number 3. `TaggedWriter` and
 `TaggedReader` must therefore call `_remember` for the same objects, each before its parts:
 
     kind                                        form                                 numbered
