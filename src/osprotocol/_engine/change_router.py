@@ -242,7 +242,7 @@ class ChangeRouter(ChangeFilter):
         self._on_deleted()
         for callback in self.on_failover:
             callback()
-        # A lossy failover has lost commits.
+        # A lossy failover has lost events that this process had seen.
         if self._counters.lossy_failovers != self._lossy_failovers and self.membership is not None:
             self._lossy_failovers = self._counters.lossy_failovers
             self.membership.start_over()  # the worker may own runs again that it has parked or completed
@@ -279,7 +279,7 @@ class ChangeRouter(ChangeFilter):
             if self._worker.accepts_runs:
                 self._timers.wake_by(due_at)
         if hints.ready_count:
-            # `predicted` is set only if exactly one run has become ready.
+            # `predicted` is the likely state of the run if only one has become ready, which saves the claimer a search.
             ready_count, predicted = hints.take_ready()
             self._worker.claimer.on_announced(ready_count, predicted)
 

@@ -253,7 +253,7 @@ class EmbeddedEngine:
         """Pass a finished commit to the engine's parts, and then begin executing the runs that it has claimed."""
         if API in sys.modules:
             self._spans.on_commit(batch.changes)
-        # These claims may have been committed, but no attempt will execute them.
+        # A commit with these claims has failed, but may be stored all the same. No attempt will execute the runs.
         for state in batch.claims_in_doubt:
             self.worker.release_claim(state)
         self.worker.claimer.on_commit(batch)

@@ -1,7 +1,11 @@
 """Signal handling: an orderly shutdown on SIGTERM, early notice of Ctrl-C, and clean handlers after a fork.
 
-By default, SIGTERM ends a process at once, in the middle of its steps. If the program has no handler of its own,
-`stop_on_sigterm` installs one that closes the engines first and then lets the signal end the process.
+By default, SIGTERM ends a process at once, in the middle of its steps. `connect.py` calls `stop_on_sigterm` for an
+engine, and `unregister_engine` when it closes. If the program has no handler of its own, SIGTERM then leads through
+`_on_sigterm`, `_close_and_terminate` and `_terminate`: the engines close first, and then the signal ends the process.
+
+A signal may also kill the subprocess of a step. `note_interruption` records that a signal has come, so that the worker
+attributes the failure of such a step to the signal.
 
 A forked child inherits Python's signal handlers, which would act on its parent's engines. So importing this module
 registers fork hooks that reset the handlers in the child.
@@ -42,6 +46,7 @@ _terminating = threading.Event()
 _fork_state = threading.local()
 """What `_before_fork` passes to the hooks after the fork: `is_for_step`, and the signal `mask` to restore."""
 _step_has_forked = False
+"""Whether any step of this process has ever forked; see `_before_fork`."""
 
 
 def set_handler(number: signal.Signals, handler: Callable[[int, FrameType | None], None]) -> Any:
@@ -57,9 +62,8 @@ def set_handler(number: signal.Signals, handler: Callable[[int, FrameType | None
 def noting_ctrl_c() -> Iterator[None]:
     """Within the block, record a Ctrl-C before the handler of `asyncio.run` stops the program.
 
-    The terminal also sends the signal to the subprocesses of steps. Those steps would fail before their worker begins
-    to stop, and the record lets the worker attribute such failures to the interruption. Enter the block in the main
-    thread.
+    The terminal also sends the signal to the subprocesses of steps, so those steps would fail before their worker
+    begins to stop. Enter the block in the main thread.
     """
     stop_program: Any = signal.getsignal(signal.SIGINT)
 
@@ -75,6 +79,7 @@ def noting_ctrl_c() -> Iterator[None]:
             signal.signal(signal.SIGINT, stop_program)
         del _our_handler_by_signal[signal.SIGINT]
         if not _terminating.is_set():
+            # Clear the record.
             note_interruption(False)  # the program may catch the `KeyboardInterrupt`, and execute more runs
 
 
@@ -116,6 +121,7 @@ def _on_sigterm(number: int, frame: FrameType | None) -> None:
         _terminate()
     # Record this at once, because a step may fail from the same signal before the event loop begins the shutdown.
     note_interruption()
+    # From here on, osprotocol ends the process, and does so by force if the engines have not closed by the deadline.
     process_exit.is_ours = True
     process_exit.set_deadline(max(engine.shutdown.grace_s for engine in engines) + CLEANUP_S, _SIGTERM_EXIT_CODE)
     asyncio.run_coroutine_threadsafe(_close_and_terminate(engines), engines[0].worker.loop)
@@ -146,6 +152,7 @@ def _terminate() -> NoReturn:
 def _before_fork() -> None:
     """Record whether the fork is for a step, and block the stop signals until the fork is over."""
     global _step_has_forked
+    # `running` is the context variable that says whose code is executing.
     is_in_step = isinstance(running.get(), CurrentStep)
     if is_in_step:
         _step_has_forked = True

@@ -175,7 +175,7 @@ class _Cleanup:
             or event.position in self._handlers
             or block_of(event.position or "", self._incomplete_sagas)
         )
-        # Old releases only: `without_cancelled_children` corrects their journals.
+        # Old releases only: they recorded the ends of the children that the cancel had stopped, which are dropped here.
         return [*without_cancelled_children(self._before_cancel), *later]
 
     @property

@@ -141,8 +141,8 @@ def log_version_change(transaction: Transaction, run: RunState, version: str | N
     previous_code = previous_claim.get("code") or run.version
     if previous_code == version:
         return
-    # `previous` may be a digest of the source, and is known to be a version only if the run started with it. So a move
-    # to code without a version is logged only from that version. Anything else may be a mere edit.
+    # The previous code may be a digest of the source, and is known to be a version only if the run started with it. So
+    # a move to code without a version is logged only from that version. Anything else may be a mere edit.
     if version is None and previous_code != run.version:
         return
     target = "code without a version" if version is None else f"version {version!r}"

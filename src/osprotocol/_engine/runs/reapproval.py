@@ -2,15 +2,18 @@
 
 A fork, or a second retry of the same run, may repeat work that was already done. If it inherited every approval, one
 vote for one payment would let anybody make further payments by forking after that vote. So the new run inherits a
-*decision*, which is an answered approval or input, only if the person who creates the run could have made that decision
-alone. The rule also covers the decisions in child runs. A first retry only continues the work, and keeps its decisions.
+*decision*, which is an answered approval or input, only if its *creator*, the person who forks or retries, could have
+made that decision alone. A first retry only continues the work, and keeps its decisions. In doubt, a decision is
+requested again, which only costs a person's time.
 
-A *gate* is an approval that was opened from outside the run's code. It has no position, and holds the whole run.
-It is *passed* once it lets the run continue. `DecisionReview` handles the requests of the code, and `copy_gates`
-handles gates.
+`retry_fork.py` gets that rule from `could_decide_as`, and applies it to the *source*, the run that is forked or
+retried:
 
-In doubt, a decision is requested again. That only costs a person's time, whereas a wrongly inherited decision
-authorizes work that nobody has approved.
+1. `DecisionReview` handles the requests that the code has made, also in child runs.
+2. `copy_gates` handles *gates*: approvals that were opened from outside the code. A gate has no position, and holds the
+   whole run. It is *passed* once it lets the run continue.
+
+`retention.py` calls `decided_children`, so that deleting a child run does not hide its decisions from a later fork.
 """
 
 from __future__ import annotations
@@ -56,6 +59,7 @@ def could_decide_as(transaction: Transaction, by: str, actor: Acting | None) -> 
     """
 
     def judge(request: RequestState) -> bool:
+        # The request needs the votes of several people.
         if request.required > 1:
             return False
         if actor is not None and not actor.answers:
@@ -64,10 +68,12 @@ def could_decide_as(transaction: Transaction, by: str, actor: Acting | None) -> 
         rules = parse_rules(request.rules)
         rules = rules._replace(starters=(by, *rules.starters), handed=())
         unanswered = request._replace(rules=encode_rules(rules), responses="[]")
+        # This reads who the person is. With `strict`, a starter may not approve as long as somebody else could.
         eligibility = eligibility_of(
             transaction.rows, by, [unanswered], transaction.now, strict=actor is not None and actor.strict
         )
         slot = voter_slot_of(unanswered, by, eligibility._replace(deputy_for=frozenset()))
+        # Only a `VoterSlot` means that the person may answer.
         return isinstance(slot, VoterSlot)
 
     return judge
@@ -93,8 +99,8 @@ class DecisionReview:
             share.
 
     Attributes:
-        repeats_children: whether the review has marked a child run to be repeated. A worker of 0.3.0 would reuse that
-            child instead, so the new run needs a newer format.
+        repeats_children: whether the review has marked a child run to be repeated. The new run then needs a newer
+            format, because a worker of release 0.3.0 would reuse that child instead.
     """
 
     def __init__(
@@ -109,8 +115,9 @@ class DecisionReview:
     def drop_decisions(self, source: RunState, kept: History) -> None:
         """Remove from `kept` the decisions that the creator of the new run could not have made alone.
 
-        A child run that is unfinished or depends on such a decision loses its outcome, and is marked to be repeated.
-        The operations after a dropped record stay reusable, so a new approval repeats none of them.
+        `kept` is the history that the new run inherits from `source`. A child run that is unfinished or depends on such
+        a decision loses its outcome, and is marked to be repeated. The operations after a dropped record lose their
+        positions but stay reusable, so a new approval repeats none of them.
 
         Raises:
             InvalidTransitionError: a child run that depends on a decision was deleted, or asking again would split a
@@ -129,33 +136,37 @@ class DecisionReview:
                 _mark_for_repetition(record)
                 self.repeats_children = True
         _check_sagas_stay_whole(copied=source, run=source, history=kept, dropped=dropped_positions)
+        # The operations that follow a dropped record: by position, or inside a `ctx.host` by the order of events.
         later = dict.fromkeys(
             (*downstream_of(kept.recorded, dropped_positions), *hosted_after(kept, dropped_positions))
         )
         still_reusable = [position for position in later if position not in dropped_positions]
+        # The first list is executed again, and the second is offered for reuse.
         kept.set_aside(sorted(dropped_positions), still_reusable)
 
     def has_decisions(self, run: RunState) -> bool:
-        """Return whether the outcome of a run depends on a decision that has to be made again.
+        """Return whether the outcome of a run depends on a decision that has to be made again, and collect warnings.
 
         The decision may be a request of the run or of a descendant, or a gate of the run or of a run that it continues.
+        This method and `_must_ask_again` call each other for each generation of child runs.
 
         Raises:
             InvalidTransitionError: as in `drop_decisions`.
         """
         history = read_journal(self._transaction.journal(run.key))
         records = self._records_of(run, history)
-        ended = (
+        ended_records = (
             record
             for record in records
             if record.completed and (record.kind == "child" or record.name in decisions.DECISION_KINDS)
         )
         # Check every record instead of stopping at the first, because the checks also collect warnings.
-        to_ask_again = [record for record in ended if self._must_ask_again(record)]
+        to_ask_again = [record for record in ended_records if self._must_ask_again(record)]
         if run.status is RunStatus.COMPLETED and run.format >= SAGAS and run.parent is not None:
             # The error names the parent, which would otherwise take the child's outcome without the decision.
             parent = self._transaction.state(run.parent)
             _check_sagas_stay_whole(parent, run, history, [record.position for record in to_ask_again])
+        # `run.event` is the number of the run's last event, so all its gates count.
         if to_ask_again or any(_own_gates_to_copy(self._transaction, run, run.event, self._could_decide)):
             return True
         return self._rests_on_earlier_gate(run)
@@ -209,9 +220,13 @@ class DecisionReview:
             self._warnings[f"this run rests on {description}{more}: earlier chapters do not ask again"] = None
 
     def _must_ask_again(self, record: Recorded) -> bool:
-        """Return whether the new run must not inherit the outcome of a request or child run.
+        """Return whether the new run must not inherit the outcome of a request or child run, and collect warnings.
 
-        That is always so for a child run without an outcome.
+        - A request: True unless `_is_inherited`.
+        - A child run without an outcome: always True.
+        - A child run that somebody cancelled: False.
+        - Any other child run: whether it `has_decisions`.
+        - A deleted child run: False with a warning, or an error if it had a decision.
 
         Raises:
             InvalidTransitionError: the child run had a decision, and was deleted.
@@ -226,6 +241,7 @@ class DecisionReview:
             return True
         if (child := self._transaction.find(run_id)) is not None:
             return not _was_stopped(child) and self.has_decisions(child)
+        # The audit records outlive the run, and show a vote in it or a finding of `decided_children`.
         if self._transaction.rows("decision_of_deleted_run", run_id):
             advice = f"this child run cannot ask for its approval again; fork from an earlier step ({_prices.FORK})"
             raise InvalidTransitionError(run_id, "fork", "deleted", advice)
@@ -254,10 +270,13 @@ def _requests_and_children(history: History) -> list[Recorded]:
 
 
 def _check_sagas_stay_whole(copied: RunState, run: RunState, history: History, dropped: Collection[str]) -> None:
-    """Reject a new run that would ask again before the end of a rollback, or in a saga after one of its undos.
+    """Reject a new run in which asking again would split a saga.
 
-    In the first case, the new run would reuse work that was undone. In the second, a rejection would roll the saga
-    back, and undo work that the source keeps.
+    That happens in two cases:
+
+    - The decision comes before the end of a rollback. The new run would reuse work that was undone.
+    - The decision is inside a saga, after an undo was registered. A rejection would roll the saga back, and undo work
+      that the source keeps.
 
     Args:
         copied: the run that is forked or retried, which the error names.
@@ -269,12 +288,12 @@ def _check_sagas_stay_whole(copied: RunState, run: RunState, history: History, d
     if not (blocks and dropped):
         return
     set_aside = {*dropped, *downstream_of(history.recorded, dropped)}
-    reopened = {block_of(position, blocks) for position in dropped}
+    blocks_with_dropped = {block_of(position, blocks) for position in dropped}
     for position, record in history.recorded.items():
         block = block_of(position, blocks)
         loses_rollback = record.last.type == saga_records.ROLLED_BACK and position in set_aside
         keeps_undo = record.last.type == saga_records.UNDO_REGISTERED and position not in set_aside
-        if loses_rollback or (keeps_undo and block in reopened):
+        if loses_rollback or (keeps_undo and block in blocks_with_dropped):
             advice = (
                 f"a saga of run {run.id} has ended, and rests on a decision that would have to "
                 f"be made again; fork from a step before that saga, but check first: {_prices.FORK}"
@@ -355,6 +374,7 @@ def _decisions_of_past_chapters(transaction: Transaction, run: RunState | None) 
 
     The earlier chapters of a retry or fork may belong to its source, so the sources are searched too.
     """
+    # `run.chapter` is the number of the event that began the current chapter, and so 1 in the first chapter.
     while run is not None and run.chapter > 1:
         current_ids = decisions.requests_in(transaction.journal(run.key))
         earlier_requests = (
@@ -405,7 +425,7 @@ def _gates_to_copy(
 def _own_gates_to_copy(
     transaction: Transaction, source: RunState, last_event: int, could_decide: CouldDecide | None
 ) -> Iterator[RequestState]:
-    """Yield the gates of `source` itself that a new run must open again. See `copy_gates`."""
+    """Yield the gates of `source` itself that a new run must open again. `copy_gates` has the rule and arguments."""
     for gate in _gates_of(transaction, source):
         if not _was_passed(gate):
             yield gate  # a gate that was not passed holds every retry and fork too
@@ -462,6 +482,7 @@ def copy_gates(
             transaction,
             key,
             c.OpenRequest(
+                # No worker's claim opens a gate.
                 epoch=None,
                 key=transaction.next_request_key(),
                 kind=gate.kind,

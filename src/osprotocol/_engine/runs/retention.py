@@ -1,13 +1,15 @@
-"""Deletes whole runs: by their id, in a prune, or once their retention period has passed.
+"""Deletes whole runs: by their id (`delete`), in a `prune`, or after their retention period (`delete_expired_runs`).
 
-Each deletion takes `_DELETION_LOCK`, and then has three stages:
+A run is deleted with its *family*: the run and all its descendants, the *members*. Each deletion takes
+`_DELETION_LOCK`, and then has three stages:
 
-1. `retention_facts` reads the facts about the runs.
-2. `retention_plan` decides from them which runs may be deleted. It also defines the terms, such as family and heir.
-3. `_delete_runs` deletes those runs. Only this stage changes them.
+1. `retention_facts.py` reads the facts about the families.
+2. `retention_plan.py` decides from them which may be deleted. An *obstacle* is a reason to keep a family.
+3. `_delete_runs` deletes the runs. A new table with rows of a run needs an entry in `_DELETE_QUERIES`.
 
-A *family* is a run with all its descendants, its *members*. A *reply key* is the ``Idempotency-Key`` of an HTTP
-request, under which its response is stored. A new table with rows of a run needs an entry in `_DELETE_QUERIES`.
+The *cutoff* tells the plan which other runs will stay, and so may need a family: those that ended at or after that
+instant. With None, only unfinished runs count. A *reply key* is the ``Idempotency-Key`` of an HTTP request, under which
+its response is stored.
 """
 
 from __future__ import annotations
@@ -50,8 +52,10 @@ from osprotocol.protocol._pruning import KeptReason
 _DELETION_LOCK = "outlived runs"
 """The lock that every deletion takes. A deletion appends no event, so nothing else would make two of them conflict."""
 _ALL_RETRIES_STAY = 0
-"""The cutoff for expired runs, which is before the end of any run; see `retention_plan.is_dependent`. Each run has its
-own retention period, so any retry that still exists counts as one that stays."""
+"""The cutoff for expired runs, which is before the end of any run.
+
+Each run has its own retention period, so any retry that still exists counts as a run that stays.
+"""
 _WRITE_CHECK_CHARACTERS = 32_768
 """How much `check_writable` writes: about as much as a small run needs."""
 _DELETE_QUERIES = (
@@ -83,15 +87,19 @@ class DeleteRequest(NamedTuple):
 
 
 def delete(transaction: Transaction, requests: list[DeleteRequest]) -> list[Exception | None]:
-    """Delete final runs with their children. Return for each request the error that rejects it, or None."""
+    """Delete ended runs with their children. Return for each request the error that rejects it, or None.
+
+    The writer passes all requests that share a commit in one call.
+    """
     transaction.lock(_DELETION_LOCK)
-    checked = transaction.for_each(partial(_members_or_error, ReferenceReader(cutoff=None)), requests)
+    members_or_errors = transaction.for_each(partial(_members_or_error, ReferenceReader(cutoff=None)), requests)
 
     deleted: set[int] = set()
     used_reply_keys: set[str] = set()
     errors: list[Exception | None] = []
-    for (run, actor), members in zip(requests, checked, strict=True):
+    for (run, actor), members in zip(requests, members_or_errors, strict=True):
         reply_key = None if actor is None else actor.reply_key
+        # `check_reply_key` ran before any request of this batch used its key, so catch a repetition here.
         if reply_key is not None and reply_key in used_reply_keys:
             errors.append(DuplicateRequestError(reply_key))
         elif isinstance(members, Exception):
@@ -99,9 +107,9 @@ def delete(transaction: Transaction, requests: list[DeleteRequest]) -> list[Exce
         elif run.key in deleted:  # by an earlier request of this batch
             errors.append(RunNotFoundError(run.id))
         else:
-            added = members - deleted
-            _audit_deleted_decisions(transaction, added, actor)
-            transaction.audit("run.delete", actor, run.id, {"runs": len(added)}, by=operating_system_user())
+            newly_deleted = members - deleted
+            _audit_deleted_decisions(transaction, newly_deleted, actor)
+            transaction.audit("run.delete", actor, run.id, {"runs": len(newly_deleted)}, by=operating_system_user())
             deleted |= members
             if reply_key is not None:
                 used_reply_keys.add(reply_key)
@@ -174,6 +182,7 @@ def delete_expired_runs(transaction: Transaction, limit: int) -> None:
         plan = plan_deletion(families, cutoff=_ALL_RETRIES_STAY)
         _apply_prune(transaction, plan, None)
         deleted = plan.deleted
+    # Set the retention period of each kept run to its age plus a tenth, when it is checked again.
     transaction.execute_many("keep_longer", ((key, transaction.now) for key in keys if key not in deleted))
 
 
@@ -199,28 +208,32 @@ def _delete_runs(transaction: Transaction, deleted: set[int]) -> None:
     runs = [transaction.state(key) for key in deleted]
 
     # These need the rows of the runs, so they come first.
+    # Remember the due times of scheduled runs, so that no schedule starts them again.
     deleted_ticks.record(transaction, runs)
     message_scope.store_successor_scopes(transaction, runs)
     message_scope.erase_messages(transaction, runs)
+    # An heir replaces a deleted run as the starter of other runs; ``move_starts`` below stores that.
     heir_by_id = plan_heirs(runs, read_remaining_relatives(transaction, runs))
     quotas = admission.Quotas(admission.rows_in(transaction))
+    # The starts of deleted runs still count against rate limits. Drop the expired entries, and add these runs.
     transaction.execute("forget_deleted_starts", transaction.now)
     admission.remember_starts(transaction, runs, quotas)
 
     key_rows = [(key,) for key in keys]
     for query in _DELETE_QUERIES:
         transaction.execute_many(query, key_rows)
-    # A process of an earlier release may have ended the runs, and left their waits.
+    # Old releases only: their processes may have ended the runs, and left the steps in the queues of limits.
     transaction.execute_many("delete_step_waits", ((run.key,) for run in runs if run.format >= STEP_LIMITS))
     transaction.execute_many("move_starts", sorted(heir_by_id.items()))
     for query in _ERASE_QUERIES:
         transaction.execute_many(query, sorted((run.id,) for run in runs))
     release_values_of(transaction, keys)
+    # This event lets other processes notice the deletion.
     transaction.leave_tombstone(len(keys))
 
 
 def _unlink_from_predecessor(deleted: set[int], transaction: Transaction, key: int) -> None:
-    """Clear the successor of a deleted run's predecessor, if that run remains."""
+    """Clear the link to a deleted run in the run from which it was retried or forked, if that run remains."""
     predecessor = read_predecessor(transaction, transaction.state(key))
     if predecessor is not None and predecessor.key not in deleted:
         transaction.apply(predecessor.key, c.ForgetSuccessor())

@@ -1,10 +1,14 @@
-"""Reads the facts from which `retention_plan` decides which runs may be deleted.
+"""Reads the facts from which `retention_plan.py` decides which runs may be deleted.
 
-That module defines the terms. In short, a *family* is a run with all its descendants, a *reference* is a link from a
-run that may read a family's records, and a *dependent* is a run that still needs them.
+`retention.py` calls `read_family_to_delete` or `read_families_to_prune`. The plan's module has an example of the terms:
 
-Nothing here writes. So a store may repeat any of these reads in a dry run, to fetch the rows of many families in one
-round trip. Facts that cannot change the plan are not read.
+- A *family* is a run, its *root*, with all its descendants. They are its *members*.
+- A run's *successor* is its last retry or fork, whose *predecessor* it is. All share the *seed*, the original's id.
+- A *reference* is a link from a run that may read a family's records. That run is a *dependent* if it still needs them,
+  which keeps the family from deletion.
+
+Nothing here writes, so a store may repeat any read in a *dry run*, which only collects queries for one round trip.
+Facts that cannot change the plan are not read.
 """
 
 from __future__ import annotations
@@ -41,7 +45,10 @@ def read_family_to_delete(transaction: Transaction, root: int, references: Refer
 
 
 def read_families_to_prune(transaction: Transaction, roots: Sequence[int], cutoff: int) -> list[Family]:
-    """Return the facts about the family of each run in `roots`. For `cutoff`, see `is_dependent`."""
+    """Return the facts about the family of each run key in `roots`.
+
+    Runs that ended at or after the instant `cutoff` stay, and so may be dependents.
+    """
     transaction.prefetch("family", ((root,) for root in roots))
     families = [_read_members(transaction, root) for root in roots]
 
@@ -50,6 +57,7 @@ def read_families_to_prune(transaction: Transaction, roots: Sequence[int], cutof
     keys = [key for family in ended for key in family.members]
     transaction.preload(keys)
     _prefetch_neighbors(transaction, keys)
+    # This is what `has_unread_events` reads. A webhook's `cursor` says how far it has read.
     transaction.prefetch("types_of_run_since", ((key, hook.cursor, ALL_ROWS) for key in keys for hook in webhooks))
     for family in ended:
         family.has_unread_events = any(has_unread_events(transaction, key, webhooks) for key in family.members)
@@ -114,11 +122,17 @@ class ReferenceReader:
         return references
 
     def _direct_references(self, transaction: Transaction, members: set[int]) -> Iterator[Reference]:
-        """Yield the references to the members of a family. Rows are read only as far as the caller iterates."""
+        """Yield the references to the members of a family. Rows are read only as far as the caller iterates.
+
+        Each member may have a `Parent`, a `Successor` and an `UnfinishedCopy`. The family as a whole may have a
+        `NewestRetry`. A reference may come from inside the family, as from a member's ended parent; `is_dependent`
+        sorts those out.
+        """
         for member in map(transaction.state, members):
             neighbors = _read_parent(transaction, member), _read_successor(transaction, member)
             yield from filter(None, neighbors)
             if (copy_id := self._unfinished_copy(transaction, member.seed)) is not None:
+                # The member's requests that were rejected, or that carry an earlier rejection in their message.
                 rejections = transaction.rows("vetoes_of_run", member.key, LIKE_VETO)
                 yield UnfinishedCopy(copy_id, member_has_rejection=bool(rejections))
 
@@ -132,7 +146,10 @@ class ReferenceReader:
                 yield NewestRetry(newest.id, newest.status, newest.ended_at, all_children_completed=all_completed)
 
     def _dependent_of_predecessors(self, transaction: Transaction, run: RunState) -> Reference | None:
-        """Return the reference from a dependent of the oldest predecessor of a run that has any; else None."""
+        """Return a reference from a dependent of any predecessor of a run; None if no predecessor has a dependent.
+
+        If several predecessors have dependents, the oldest predecessor counts.
+        """
         # Walk back to the first predecessor whose answer is cached, and then forward again, caching each answer.
         unchecked: list[int] = []  # newest first
         predecessor = read_predecessor(transaction, run)
@@ -151,6 +168,7 @@ class ReferenceReader:
     def _unfinished_copy(self, transaction: Transaction, seed: str) -> str | None:
         """Return the id of an unfinished retry or fork with a seed; None if there is none."""
         if seed not in self._unfinished_copy_by_seed:
+            # The original run, whose id is the seed, and its retries and forks: rows of key, id, end time and parent.
             relatives = transaction.rows("runs_from_or_of_seed", seed)
             copies = (run_id for _, run_id, ended_at, _ in relatives if ended_at is None and run_id != seed)
             self._unfinished_copy_by_seed[seed] = next(copies, None)
@@ -188,6 +206,7 @@ def _read_parent(transaction: Transaction, member: RunState) -> Parent | None:
     if member.parent is None:
         return None
     parent = transaction.state(member.parent)
+    # A parent that has moved on to another chapter no longer replays the member's result.
     is_in_later_chapter = not parent.is_final and bool(transaction.rows("in_past_chapter", member.key))
     return Parent(parent.id, parent.is_final, is_in_later_chapter)
 

@@ -1,4 +1,4 @@
-"""Decides which runs may be deleted. It is pure: `retention_facts` reads its records, and `retention` deletes.
+"""Decides which runs may be deleted. It is pure: `retention_facts.py` reads the facts, and `retention.py` deletes.
 
 The terms of all three modules, with an example. The run A failed and was retried as B, which failed and was retried as
 C. A has the child run a, and has started the independent run S with ``ctx.start``::
@@ -135,9 +135,9 @@ def is_dependent(reference: Reference, cutoff: int | None) -> bool:
     """Return whether the run that a reference comes from still needs the family.
 
     Args:
-        reference: to a member of the family.
-        cutoff: runs that ended at or after this instant stay, so somebody may still retry them. None if a person
-            deletes the family by its id; then only unfinished runs count.
+        reference: a link to a member of the family.
+        cutoff: in a prune, the runs that ended at or after this instant stay, so somebody may still retry them. It is
+            None if a person deletes the family by its id; then only unfinished runs count.
     """
     match reference:
         case Parent():
@@ -149,6 +149,7 @@ def is_dependent(reference: Reference, cutoff: int | None) -> bool:
         case NewestRetry():
             if reference.status is RunStatus.COMPLETED:
                 return False
+            # The retry is unfinished, and may yet reuse or continue a child.
             if reference.ended_at is None:
                 return True
             # A further retry would continue each child that has not completed.
@@ -162,14 +163,19 @@ def plan_heirs(deleted: Sequence[RunState], relative_by_seed: Mapping[str, str |
     """Return the id of the heir by the id of each deleted run whose started runs must change their starter.
 
     The heir is a remaining run with the same seed, else the nearest remaining run above: a parent or a starter, or its
-    heir. Without an heir, started runs keep the deleted run's id. But if an idempotency key can give that id to a new
-    run, they must forget it, and the heir is None.
+    heir. For a deleted run, the result has:
+
+    - the heir's id, if there is an heir;
+    - None, if there is no heir and the run has an idempotency key. That key can give the same id to a new run, so the
+      started runs must forget the id;
+    - no entry otherwise, so that the started runs keep the deleted run's id.
 
     Args:
         deleted: all runs that are deleted together.
         relative_by_seed: for the seed of each deleted run, a retry, fork or original that remains; None if none does.
     """
-    # Begin with each run's nearest candidate. Then follow the candidates that are deleted too, up to one that remains.
+    # Begin with each run's nearest candidate; `started_in` is the id of its starter. Then follow the candidates that
+    # are deleted too, up to a run that remains.
     heir_by_id = {run.id: relative_by_seed[run.seed] or run.parent_id or run.started_in for run in deleted}
     for run_id, heir in heir_by_id.items():
         visited = {run_id}  # reused ids can make a cycle

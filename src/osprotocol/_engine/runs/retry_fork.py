@@ -1,11 +1,18 @@
 """Creates a retry or a fork: a new run that begins with part of the journal of another run, its *source*.
 
 A *retry* continues a failed or cancelled run, and a *fork* keeps a run's work up to a chosen step. The new run becomes
-the source's *successor*. A first retry keeps the source's idempotency keys and approvals. A fork or a second retry
-*repeats*: it may do work again that was already done, so it gets keys of its own, and approvals may be requested again.
+the source's *successor*. A first retry keeps the idempotency keys of the source's steps, and its approvals. A fork or a
+second retry *repeats*: it may do work again that was already done, so its steps get idempotency keys of their own, and
+approvals may be requested again.
 
-This module puts the stages together. `kept_records.py` chooses the records, `rollbacks.py` applies the rules for sagas,
-`reapproval.py` drops approvals, and `inheritance.py` copies the rest.
+`retry_or_fork` has these stages, and `retry_child` has similar ones for a child run that its parent continues:
+
+1. `kept_records.py` chooses the records to keep, and `rollbacks.py` applies the rules for sagas.
+2. If the new run repeats, `reapproval.py` drops the *decisions* (answered approvals and inputs) that it may not
+   inherit.
+3. The new run is started, and `inheritance.py` copies the kept records.
+
+A bare `key` is the key of a run in the store.
 """
 
 from __future__ import annotations
@@ -94,16 +101,19 @@ def retry_or_fork(transaction: Transaction, key: int, new: NewRun) -> RunState:
     earlier_successor = transaction.state(key).successor
     source = _prepare_source(transaction, key, new)
     if source.repeats:
+        # The new run's sagas must not get the random values of sagas that a run with the same seed has undone.
         rollbacks.avoid_undone_branches(transaction, source.kept, source.state)
     if earlier_successor:
         rollbacks.avoid_undone_branches(transaction, source.kept, last_successor(transaction.find, earlier_successor))
 
+    # A first retry keeps all decisions. Its review then drops nothing, and `deny_all` is never called.
     could_decide = reapproval.could_decide_as(transaction, new.by, new.actor) if source.repeats else None
     review = reapproval.DecisionReview(transaction, could_decide or reapproval.deny_all)
     if source.repeats:
         review.drop_decisions(source.state, source.kept)
 
     start = _start_command(transaction, source, new, review)
+    # The key is None because the command creates the run.
     transaction.apply(None, start)
     detail = {"as": new.id, "afterStep": new.after_step}
     transaction.audit(f"run.{new.kind}", new.actor, source.state.id, detail, by=new.by, created_run=new.id)
@@ -123,6 +133,7 @@ def check(transaction: Transaction, key: int, new: NewRun) -> None:
         needs_journal = new.after_step is not None
     else:
         is_short = state.chapter_length <= SHORT_JOURNAL_EVENTS
+        # A run with a successor needs the review of its decisions, which can reject too.
         needs_journal = is_short or state.successor is not None or may_reject_retry(transaction, state)
     if not needs_journal:
         _check_and_set_successor(transaction, key, new)
@@ -146,6 +157,7 @@ def _check_and_set_successor(transaction: Transaction, key: int, new: NewRun) ->
 
 def _prepare_source(transaction: Transaction, key: int, new: NewRun) -> _Source:
     """Check that a run can be retried or forked, record its successor, and return what the new run keeps."""
+    # Read this before the new run is recorded. A successor that was deleted is "", and counts too.
     was_continued = transaction.state(key).successor is not None
     state = _check_and_set_successor(transaction, key, new)
     if new.kind == "fork":
@@ -187,15 +199,19 @@ def _start_command(
         input_digest=state.input_digest,
         policy=with_starters(policy, (new.by,)),
         labels=state.labels,
-        # The new run takes over the key of an unsuccessful source, so that a repeated start finds the new run.
+        # The new run takes over the idempotency key of an unsuccessful source's start, so that a repeated start finds
+        # the new run.
         idempotency_key=state.idempotency_key if state.status in _UNSUCCESSFUL else None,
+        # Whether the run has a ``before_cancel`` callback.
         judged=bool(state.judged),
         origin=_origin(transaction, source, new),
         seed=state.seed,
         start_at=state.wake_at if is_delayed else None,
-        line=state.line and admission.main_queue(state.line),  # The new run has no parent whose slot it could use.
+        # The queue of its limit. It has no parent to share a slot with.
+        line=state.line and admission.main_queue(state.line),
         limit_source=state.limit_source,
         head_start=state.head_start,
+        # The new run begins its own trace, with a link to that of the source.
         trace_context=after(state.trace_context),
         format=_successor_format(transaction, state, review),
         queue=state.queue,
@@ -213,6 +229,7 @@ def _origin(transaction: Transaction, source: _Source, new: NewRun) -> str:
     It names the source, and says what the run's idempotency keys and generated values derive from.
     """
     state = source.state
+    # A fork keeps only part of the journal, so judge the generated values by the whole chapter.
     history = source.kept if new.kind == "retry" else read_journal(source.events)
     origin = {
         "kind": new.kind,
@@ -228,9 +245,9 @@ def _origin(transaction: Transaction, source: _Source, new: NewRun) -> str:
 
 
 def _origin_fields_for_keys(transaction: Transaction, source: _Source) -> dict[str, object]:
-    """Return the origin fields that give the new run its source's idempotency keys and messages.
+    """Return the origin fields that give the new run its source's messages, and the idempotency keys of its steps.
 
-    A run that repeats work gets no such fields.
+    A run that repeats work gets no such fields. `key_root_id` is the id of the run from which those keys derive.
     """
     if source.repeats:
         return {}
@@ -249,10 +266,10 @@ def _copy_records_and_gates(
 
 
 def _successor_format(transaction: Transaction, source: RunState, review: reapproval.DecisionReview) -> int:
-    """Return the journal format for a retry or fork: that of its source, or a newer one.
+    """Return the journal format for a retry or fork: that of its source, or a newer format.
 
-    The newer format keeps the run from workers of 0.3.0, which would reuse a child run that has to ask again, or let a
-    timeout approve a request that was rejected before.
+    Old releases only: the newer format keeps the run from workers of 0.3.0, which would reuse a child run that has to
+    ask again, or let a timeout approve a request that was rejected before (`has_veto`).
     """
     needs_newer_format = review.repeats_children or decisions.has_veto(transaction, source.key)
     return max(source.format, SAFE_RECOVERY) if needs_newer_format else source.format
@@ -296,6 +313,7 @@ def retry_child(transaction: Transaction, start: c.Start, previous: PreviousRun)
     # A fork is not recorded as the successor, or it would stand in for the earlier child in the retries of that child's
     # parent.
     if not is_fork:
+        # With `again`, an earlier successor is no error.
         transaction.apply(earlier.key, c.RecordSuccessor("retry", start.id, again=True))
     if repeats:
         review.drop_decisions(earlier, kept)

@@ -1,12 +1,16 @@
 """The rules that sagas impose on a retry or fork, including the sagas of descendants and ancestors.
 
 A *saga* is a `ctx.saga` block, whose registered *undos* run in a *rollback* if the block fails. A retry *discards* a
-rolled-back saga: it drops the saga's records and executes the whole block again. That is safe only under these rules:
+rolled-back saga: it drops the saga's records and executes the whole block again. That is safe only under these rules,
+which `kept_records.py` and `retry_fork.py` apply:
 
 - Every undo has run (`obstacle_to_retry`).
 - An at-most-once step in the saga runs again only if a person confirms it (`calls_to_confirm`).
 - A child run inside an incomplete saga is not retried or forked by itself (`check_ancestors`).
 - The new saga does not get the random values of a saga that was undone (`avoid_undone_branches`).
+
+A *call* is a step or a child run. `plan.forgotten` has the positions that the retry executes again, and `block_of`
+returns the position of the saga around a position, if any. A run whose format is below `SAGAS` has no saga.
 """
 
 from __future__ import annotations
@@ -39,8 +43,8 @@ _UNDO_BY_HAND = f"check what is left of that work and undo it by hand, then star
 def obstacle_to_retry(transaction: Transaction, history: History, plan: RetryPlan) -> str | None:
     """Return why a run cannot be retried and what to do instead; None if no saga prevents the retry.
 
-    The obstacle is an undo that has not run, either in this run or in a child run that the retry would repeat, or a
-    descendant of that child.
+    The obstacle is an undo that has not run: in this run, in a child run that the retry would repeat, or in a
+    descendant of such a child.
     """
     if (problem := _missing_undo(history)) is not None:
         return f"it {problem}; {_UNDO_BY_HAND}"
@@ -116,12 +120,15 @@ def calls_to_confirm(
         if record.is_call and block_of(position, discarded) and not is_in_rollback(position, blocks)
     ]
     started = _families_of(transaction, _newest_runs(transaction, calls))
+    # Prefetch the current chapters, which `_may_have_unrepeatable_step` reads.
     transaction.prefetch("events_of_run", ((run.key, run.chapter - 1, ALL_ROWS) for run in started))
     notes = []
     for call in calls:
+        # `run_id` is set for a child run and for a `ctx.start`.
         is_nested = call.run_id is not None and _may_have_unrepeatable_step(transaction, call.run_id)
         if is_nested or _may_be_unrepeatable(call, is_automatic=is_automatic):
             facts = UndoneCall.Facts(call.kind, call.name or "", call.fingerprint.arguments, is_nested)
+            # Markers are stored as `PATCH` events, here with the facts as the value.
             notes.append(c.Note(PATCH, facts.text, call.position, UndoneCall.name))
     return notes
 
@@ -134,12 +141,14 @@ def _may_be_unrepeatable(call: Recorded, *, is_automatic: bool) -> bool:
     """
     if call.is_start:  # a `ctx.start`
         return call.run_id is not None  # the started run may execute such a step later
+    # A tentative step only waits for its next try, or was postponed.
     if call.kind != "step" or call.is_tentative:
         return False
     has_failed_cleanly = call.failure is not None and not call.has_unknown_effect
     if has_failed_cleanly and not is_automatic:
         return False  # As outside a saga, the person who retries has decided to repeat the failed step.
     if call.begun is None:
+        # An inherited record has no code version, and a reused outcome has no start time.
         is_copied = call.code is None or call.last.started_at is None  # so its start event may be missing
         return is_copied
     # A step whose record begins with a request was in doubt, and a person was asked whether it had its effect.
@@ -152,6 +161,7 @@ def _may_have_unrepeatable_step(transaction: Transaction, run_id: str) -> bool:
     if run is None:
         return True  # the run was deleted
     family = _families_of(transaction, [run])
+    # `chapter` is 1 only in a run's first chapter.
     if any(member.chapter > 1 for member in family):
         return True  # the records of its earlier chapters may be gone
     return any(map(_is_at_most_once_start, chain.from_iterable(transaction.journal(member.key) for member in family)))
@@ -164,6 +174,7 @@ def _is_at_most_once_start(event: Event) -> bool:
     """
     if event.type != "step.started" or (event.name or "").startswith(START_STEP):
         return False
+    # Only the idempotency key of a transactional step has this mark.
     return RECEIPT_MARK not in decode_or(event.value, dict, {}).get(IDEMPOTENCY_KEY_FIELD, "")
 
 
@@ -190,6 +201,7 @@ def check_ancestors(transaction: Transaction, state: RunState, action: str) -> N
 
 def _may_be_undone(transaction: Transaction, child: RunState, parent: RunState) -> bool:
     """Return whether a child run belongs to a saga of its parent that has not completed, or that was discarded."""
+    # A position in an earlier chapter of the parent says nothing about the sagas of the current chapter.
     if child.position is None or transaction.rows("in_past_chapter", child.key):
         return False
     history = read_journal(transaction.journal(parent.key))
@@ -202,9 +214,12 @@ def _may_be_undone(transaction: Transaction, child: RunState, parent: RunState) 
 def avoid_undone_branches(transaction: Transaction, kept: History, other: RunState | None) -> None:
     """Mark in `kept` the sagas that `other` has discarded or not completed, so that they get new random values.
 
-    `other` is a run with the same seed as the new run, such as its source. The code may pass a random value to a
-    service as an idempotency key. With the same value, the service would treat the call as done, although it was
-    undone.
+    The body of a saga is a numbered branch, and a `DiscardedSaga` marker gives the next saga at that position a higher
+    number. The code may pass a random value to a service as an idempotency key. With the same value, the service would
+    treat the call as done, although it was undone.
+
+    `kept` is the new run's history. `other` is a run with the same seed, such as its source; None if that run is
+    deleted.
     """
     if other is None or other.format < SAGAS:
         return

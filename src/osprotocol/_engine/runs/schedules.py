@@ -1,14 +1,19 @@
 """Starts the runs of due schedules, and creates, changes, backfills and triggers schedules.
 
-A *tick* is an instant at which a schedule is due. Any worker that has the workflow may start it. Each tick gets at most
-one run, because the run's id derives from the tick, and is committed together with the schedule's new row under the
-schedule's lock. The *overlap* rule (``skip``, ``cancel`` or ``allow``) says what happens if an earlier run has not
-ended. The pure rules are in `_lifecycle/schedules.py`, which this file imports as `schedules`.
+A *tick* is an instant at which a schedule is due; a `Tick` pairs it with the schedule's name. Any worker that has the
+workflow may start it. Each tick gets at most one run, because the run's id derives from the tick, and is committed
+together with the schedule's new row under the schedule's lock. The *overlap* rule (``skip``, ``cancel`` or ``allow``)
+says what happens if an earlier run has not ended.
 
-In the functions for a person's actions, `by` is the person's name, and `actor` is the user for whom a server acts,
-which takes precedence. A `period` describes the last restore from a backup. A tick that was due before the restore may
-already have run, so its run is held for a person's decision. `staged` lists the runs of one
-schedule that the transaction has changed, which queries do not show yet.
+A worker's timer loop calls `start_due`. `_engine/scheduling.py` calls `put`, `change`, `backfill` and `trigger` for a
+person. The pure rules are in `_lifecycle/schedules.py`, which this file imports as `schedules`.
+
+These names recur:
+
+- `by` is the person's name. `actor` is the user for whom a server acts, and takes precedence.
+- `staged` lists the runs of one schedule that the transaction has changed, which queries do not show yet.
+- `period` describes the last restore from a backup, if any. A tick that was due before the restore may already have
+  run, so its run is held for a person's decision.
 """
 
 from __future__ import annotations
@@ -106,7 +111,8 @@ def _due_and_next(rows: RowsFunction, now: int) -> tuple[list[tuple[int, str]], 
 def _stored_names(workflows: Workflows) -> str:
     """Return a JSON list of every name under which a schedule may store one of these workflows.
 
-    A stored name has one `NEWER` suffix for each format after the first, which hides the schedule from older workers.
+    A schedule that needs a newer format is hidden from older workers: its workflow's name is stored with one `NEWER`
+    suffix for each format after the first.
     """
     return encode([name + NEWER * count for name in workflows for count in range(NEWEST_FORMAT)])
 
@@ -143,6 +149,7 @@ def _advance(
     An error is logged and stored in the schedule, and affects no other schedule.
     """
     try:
+        # If several ticks have passed, only the latest is returned, and the others count as missed.
         schedule, tick = schedules.settle(schedule, transaction.now)
     # The schedule stays due, because another worker may know its time zone.
     except Exception as error:  # noqa: BLE001
@@ -156,6 +163,7 @@ def _advance(
     except transaction.batch_errors:
         raise
     except Exception as error:  # noqa: BLE001 - the user's code computes the key of a limit
+        # Discard this tick's changes. Those of earlier schedules stay, because of `keep_staged` below.
         transaction.drop_staged()
         errors.report(f"schedule {schedule.name} cannot start its run", error)
         return schedule._replace(missed=schedule.missed + 1, error=describe(error))
@@ -169,11 +177,13 @@ def _start_command(starts: StartCommands, schedule: Schedule, tick: int) -> c.St
     workflow = find_workflow(schedule.workflow)
     # A declared schedule passes no arguments, so each run gets the defaults that the code has now.
     data = workflow.parameters.dump((), {}) if schedule.set_by == DECLARED else schedule.input.encode()
+    # Whoever set the schedule counts as the starter of its runs.
     start = starts.build(workflow, data, options, schedule.set_by)
-    # An older release may have replaced the options without clearing this column.
+    # Old releases only: they may have replaced the options without clearing this column, hence the second test.
     if schedule.has_own_cleanup_timeout and options.cancel is not None:
         start = start._replace(has_own_cleanup_timeout=True)
     if isinstance(expires := options.expires or workflow.options.expires, timedelta):
+        # The expiry counts from the tick, even if the run starts late.
         start = start._replace(expires_at=tick + to_ms(expires) * US_PER_MS)
     labels = RunLabels.parse(start.labels).with_user({SCHEDULE_LABEL: schedule.name, TICK_LABEL: to_iso(tick)})
     return start._replace(id=Tick(schedule.name, tick).run_id, labels=labels.format())
@@ -221,6 +231,7 @@ def _cancel(transaction: Transaction, schedule: Schedule, runs: list[UnfinishedR
     """Cancel the runs that the next run of a schedule replaces."""
     cancel = c.Cancel(f"schedule:{schedule.name}", "the next run of the schedule started")
     for run in runs:
+        # A cancel that fails does not keep the next run from starting.
         transaction.try_apply(run.key, cancel)
 
 
@@ -259,17 +270,20 @@ def new_schedule(new: NewSchedule, now: int) -> Schedule:
     if len(new.data) > limits.PAYLOAD_BYTES:
         subject = f"input of schedule {new.name!r}"
         raise LimitExceededError(subject, len(new.data), "PAYLOAD_BYTES", limits.PAYLOAD_BYTES)
+    # `since` is the instant from which an interval counts.
     rule, zone, since = check_rule(new.rule, new.zone, now)
     since -= since % US_PER_MS  # labels and HTTP have only milliseconds
     input_json, options_json = new.data.decode(), _stored_options(options)
+    # The last two are `settled_at`, up to which ticks are accounted for, and `next_at`, which is still unknown.
     schedule = Schedule(new.name, new.workflow, rule, zone, input_json, options_json, new.overlap, since, now, None)
+    # The flag says that the cleanup timeout was explicitly set to its default of ten seconds.
     return schedule._replace(has_own_cleanup_timeout=options._has_own_ten_seconds or None)
 
 
 def _stored_options(options: RunOptions) -> str:
     """Return the JSON of a schedule's options, without the flag that `Schedule.has_own_cleanup_timeout` stores.
 
-    Releases up to 0.5.0 would reject that flag in the JSON.
+    Old releases only: up to 0.5.0, they would reject that flag in the JSON.
     """
     stored = options._with_default_cleanup_timeout() if options._has_own_ten_seconds else options
     return encode(stored.to_wire())
@@ -277,6 +291,7 @@ def _stored_options(options: RunOptions) -> str:
 
 def put(transaction: Transaction, new: Schedule, by: str, actor: Acting | None) -> Schedule:
     """Create a schedule or replace the schedule of that name, and return it as it is stored."""
+    # This rejects a repeated HTTP request, which has the ``Idempotency-Key`` of an earlier change.
     transaction.check_reply_key(actor)
     transaction.lock(f"schedule {new.name}")
     rows = transaction.rows("find_schedule", new.name)
@@ -352,6 +367,7 @@ def backfill(
         if not _exists(transaction, command.id, staged):
             if tick in deleted:
                 continue
+            # The expiry is dropped, because it counts from the tick, which is in the past.
             command = command._replace(policy=with_starters(command.policy, (starter,)), expires_at=None)
             key = transaction.apply(None, _with_backfill_limit(schedule, command)).state.key
             # Only a tick after the backup was made can have had a run that the restored database lacks.
@@ -371,6 +387,7 @@ def _with_backfill_limit(schedule: Schedule, start: c.Start) -> c.Start:
     if schedule.overlap == "allow" or start.line is not None:
         return start
     policy = encode_policy(parse_policy(start.policy)._replace(runs=1))
+    # `line` is the limit's queue, as JSON of its name and key. `OWN_LIMIT` says that the workflow has not declared it.
     return start._replace(line=encode([f"backfill of {schedule.name}", None]), policy=policy, limit_source=OWN_LIMIT)
 
 

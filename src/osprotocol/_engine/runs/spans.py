@@ -29,16 +29,20 @@ if TYPE_CHECKING:
     from osprotocol._tracing.tracer import Span, Tracer
 
 _FLUSH_S = 2.0
-"""How long `RunSpans.flush` waits. It is less than the time that a shutdown has for cleaning up (`CLEANUP_S`), so that
-an unresponsive collector leaves time for the rest."""
+"""How long `RunSpans.flush` waits.
+
+It is less than the time that a shutdown has for cleaning up (`CLEANUP_S` in `_foundation/exit.py`), so that an
+unresponsive collector leaves time for the rest.
+"""
 _FINAL_EVENT_TYPES = ("run.completed", "run.failed", "run.cancelled")
 
 
 class RunSpans:
     """Turns the commits of one engine into spans.
 
-    Commits happen one at a time, so `before_commit` can leave data in the attributes for `on_commit`, which clears
-    them.
+    The engine calls `before_commit` inside each transaction, and `on_commit` after it. Commits happen one at a time, so
+    `before_commit` can leave data in the attributes for `on_commit`, which clears them. What a failed commit has left
+    is cleared by the next `on_commit`.
     """
 
     def __init__(self, clock: Clock, errors: ErrorLog) -> None:
@@ -65,6 +69,7 @@ class RunSpans:
             if not has_begun(run.state.trace_context):
                 with self._errors.guard(f"cannot trace workflow {run.state.workflow!r}"):
                     self._begin(tracer, run, transaction.now)
+            # The answers in a new run are copies, made by a retry or fork, and get no spans.
             for event in () if run.is_new else run.events:
                 if event.type == "request.completed":
                     for row in transaction.rows("request_at", run.state.key, event.position):

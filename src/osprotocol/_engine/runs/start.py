@@ -1,13 +1,18 @@
 """Starts runs: builds the `Start` command, applies idempotency keys and ``when_full``, and stores the run.
 
-`StartCommands.build` merges the options of the start with those that the workflow declares. It may call the user's
-code, such as a limit's key function, and does not read the store. `accept` then stores the run in a commit of the
-engine, `accept_in_caller_transaction` in the application's own transaction, and `start_child` as a child run. A start
-may return an existing run instead, if it has that run's idempotency key, or *joins* the run because its limit has
-``when_full="join"``.
+1. `StartCommands.build` merges the options of the start with those that the workflow *declares*. It may call the user's
+   code, such as a limit's key function, and does not read the store.
+2. `accept` stores the run in a commit of the engine, `accept_in_caller_transaction` in the application's own
+   transaction, and `start_child` as a child run.
+
+A start may return an existing run instead: if it has that run's idempotency key, or if it *joins* the run because its
+limit is full and has ``when_full="join"`` (`overflow.py`).
 
 A run's *starters* are the people on whose behalf it runs, whom a four-eyes rule excludes from approving it. `data` is
 always the JSON of the arguments, and `Start.line` is the name of the queue in which a run waits for its limit.
+
+Old releases only: up to 0.3.0, sets were not sorted in JSON. `unsorted_sets` and the names with ``former`` let a start
+match the input or the queue of a run from then.
 """
 
 from __future__ import annotations
@@ -85,6 +90,7 @@ class StartCommands:
         declared = workflow.options
         is_large = len(data) > LARGE_BYTES
         if is_large:
+            # Keep the next commit off the event loop.
             self._writer.expect_large()
         started_in = None if caller is None else calling_run_id()
         start = c.Start(
@@ -100,6 +106,7 @@ class StartCommands:
             idempotency_key=options.idempotency_key,
             queue=options.queue,
             start_at=None if options.start_at is None else self._instant(options.start_at),
+            # The run is queued as if it had waited this much longer.
             head_start=(options.head_start_ms or declared.head_start_ms) * US_PER_MS,
             trace_context=None if caller is None else _under_current_span(),
             started_in=started_in,
@@ -127,6 +134,7 @@ class StartCommands:
         if expires := options.expires or declared.expires:
             start = start._replace(expires_at=max(1, self._instant(expires)))  # 0 would mean no expiry
         if workflow._keep_ms is not None:
+            # Runs are deleted at multiples of `DELETE_EVERY_US`. Each stays that long, for clients that wait for it.
             start = start._replace(keep_us=max(workflow._keep_ms * US_PER_MS, DELETE_EVERY_US))
         return start
 
@@ -198,6 +206,7 @@ def _with_limit(
     """
     queue = admission.queue_of(workflow, data, limit)
     if is_declared:
+        # The source is a digest, by which workers notice that a deploy has changed the limit's name or key.
         return start._replace(line=queue, limit_source=admission.limit_source_of(workflow, limit))
     former_queue = unsorted_sets.former_queue(queue, workflow, data, limit)
     return start._replace(line=queue, limit_source=OWN_LIMIT, former_line=former_queue)
@@ -209,6 +218,7 @@ def _with_deciding_callbacks(start: c.Start, options: RunOptions, declared: RunO
     The functions themselves cannot be stored.
     """
     has_before_cancel = any(cancel and cancel.before_cancel for cancel in (options.cancel, declared.cancel))
+    # `judged` says that a worker must allow a cancel of the run.
     return start._replace(judged=has_before_cancel, start_functions=_deciding_callback_names(options, declared))
 
 
@@ -240,6 +250,7 @@ def start_child(
         parent_id=parent.id,
         position=position,
         depth=parent.depth + 1,
+        # Whether the parent or one of its ancestors has a timeout on the active clock.
         has_timed_ancestor=is_timed(parent) or None,
         keep_us=None,  # a child is deleted with its parent, whose replay or retry may need it
         policy=with_starters(spending.policy_for_child(start.policy, parent.policy), starters),
@@ -259,6 +270,7 @@ def with_inherited_labels(start: c.Start, stored_labels: str) -> c.Start:
     if not passed_on:
         return start
     labels = RunLabels.parse(start.labels).inheriting(passed_on)
+    # Old releases only: the format keeps the run from workers up to 0.2.0.
     return start._replace(labels=labels.format(), format=max(start.format, STABLE_REPLAY))
 
 
@@ -302,6 +314,7 @@ def accept(
         IdempotencyConflictError: the key was used with another input.
     """
     if start.idempotency_key is not None:
+        # All starts with this idempotency key get the same run id.
         start = start._replace(id=derived_id(start.workflow, start.idempotency_key))
     if start.idempotency_key is not None or start.line is not None:  # most starts have neither
         start = unsorted_sets.with_queue_in_use(transaction, start)
@@ -318,6 +331,7 @@ def accept(
     claim = claim_for(transaction, start) if claim_for is not None and begins_at_once else None
     decision = transaction.apply(None, start if claim is None else start._replace(claim=claim), actor=actor)
     if claim is not None:
+        # After the commit, the engine begins to execute the runs in this list.
         transaction.claimed.append((decision.state, decision.events))
     return decision.state, True
 
@@ -346,7 +360,7 @@ def _existing_run(
         _check_same_input(admission.rows_in(transaction), workflow, start, existing, unstored)
         return existing
     joined = overflow.apply_when_full(transaction, start, when_full)
-    # Remember the key, so that a repetition of this start gets the same run.
+    # Remember the idempotency key, so that a repetition of this start gets the same run.
     if joined is not None and start.idempotency_key is not None:
         transaction.execute("put_joined_key", start.workflow, start.idempotency_key, start.input_digest, joined.key)
     return joined
@@ -359,7 +373,7 @@ def _find_by_key(transaction: Transaction, start: c.Start, *, may_join: bool) ->
     keyed = start.workflow, start.idempotency_key
     if not may_join or start.line is None:
         return transaction.find_by_idempotency_key(*keyed)
-    # Lock before reading, or another process could join a run with this key meanwhile.
+    # Lock before reading, or another process could join a run with this idempotency key meanwhile.
     admission.lock(transaction, start.line)
     existing = transaction.find_by_idempotency_key(*keyed)
     if existing is not None:
@@ -374,8 +388,15 @@ def _check_same_input(
 ) -> None:
     """Reject a start whose idempotency key was used before with another input.
 
-    If the digests differ, both inputs are decoded with the workflow's current parameters, so that a new default value
-    is no conflict. `unstored` has the first event of the existing run if that run is part of the same commit.
+    Equal digests settle it. If they differ, both inputs are decoded with the workflow's current parameters, so that a
+    new default value is no conflict.
+
+    Args:
+        rows: runs a query.
+        workflow: the workflow to run.
+        start: the new start.
+        existing: the run that the earlier start with this idempotency key created or joined.
+        unstored: the first event of `existing`, which has its input, if that run is part of the same commit.
     """
     digest = existing.input_digest
     # The earlier start with this key joined `existing`, so compare with the input of that start.
@@ -397,7 +418,7 @@ def _check_same_input(
     problem = ""
     try:
         data = new_input if isinstance(new_input, bytes) else new_input.encode()
-        # `former_input` is the same input as releases up to 0.3.0 spelled it, if that differs.
+        # Old releases only: `former_input` is the same input as they spelled it, if that differs.
         spellings = filter(None, (data, start.former_input))
         if earlier_input is not None and any(
             workflow.parameters.is_same(earlier_input, existing.input_digest, spelling) for spelling in spellings
@@ -423,9 +444,11 @@ async def accept_in_caller_transaction(
     added in a commit of the engine, because a row lock in the caller's transaction would block the run's worker.
     """
     rows = []
-    if (key := start.idempotency_key) is not None:
-        start = start._replace(id=derived_id(start.workflow, key))
-        rows = await readers.read_small(lambda reader: reader.rows("load_run_by_key", (start.workflow, key)))
+    if (idempotency_key := start.idempotency_key) is not None:
+        start = start._replace(id=derived_id(start.workflow, idempotency_key))
+        rows = await readers.read_small(
+            lambda reader: reader.rows("load_run_by_key", (start.workflow, idempotency_key))
+        )
     if rows:
         state = run_of_row(rows[0])
     else:
@@ -435,13 +458,13 @@ async def accept_in_caller_transaction(
             return state
     # Wait until the existing run is replicated. The caller's transaction may write nothing, and its commit then waits
     # for no standby.
-    stored = await readers.read_small(lambda reader: reader.durable(reader.load(state.key)))
-    if key is not None:
+    committed = await readers.read_small(lambda reader: reader.durable(reader.load(state.key)))
+    if idempotency_key is not None:
         await readers.read(lambda reader: _check_same_input(reader.rows, workflow, start, state))
     # If no reader sees the run, it exists only in the caller's transaction.
-    if stored is None:
+    if committed is None:
         await store.add_starters_within(options.connection, state.key, parse_policy(start.policy).starters)
-    elif (command := _add_starters_command(start, stored)) is not None:
+    elif (command := _add_starters_command(start, committed)) is not None:
         await writer.execute(lambda transaction: transaction.apply(state.key, command), force_sync=True)
     return state
 
@@ -461,13 +484,13 @@ async def _store_in_caller_transaction(
         quota = await readers.read_small(lambda reader: admission.Quotas(reader.rows).of(start))
         joinable = await store.join_within(connection, start, quota)
         if joinable is not None:
-            key, run_id = joinable
-            stored = await readers.read_small(lambda reader: reader.load(key))
+            run_key, run_id = joinable
+            committed = await readers.read_small(lambda reader: reader.load(run_key))
             # The caller's own transaction has started that run, so no reader sees it. Derive a state for it.
-            if stored is None:
-                return decide(None, start._replace(key=key, id=run_id), now).state, False
+            if committed is None:
+                return decide(None, start._replace(key=run_key, id=run_id), now).state, False
             # The caller's connection may see an old snapshot, so check that the run is still active.
-            if not stored.is_final and stored.cancel == "none" and not stored.is_expired(now):
-                return stored, False
+            if not committed.is_final and committed.cancel == "none" and not committed.is_expired(now):
+                return committed, False
     deferred_when_full = when_full if when_full in ("cancel", "replace") else None
     return await store.start_within(connection, start._replace(start_at=now, when_full=deferred_when_full))

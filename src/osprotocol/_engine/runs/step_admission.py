@@ -1,12 +1,16 @@
 """Admits the tries of steps that have a concurrency or rate limit: the operations that workers commit.
 
-Each try needs a *slot*, and waits in the queue of its limit and key until it gets one. When room comes free, the next
-tries are *woken*, and the room is *reserved* for them until they ask again. `step_queue.py` has these rules for a
-single queue.
+Each try needs a *slot*, and waits in the queue of its limit and key until it gets a slot. When room comes free, the
+next tries are *woken*, and the room is *reserved* for them until they ask again. `StepQueue` in `step_queue.py` has
+these rules for a single queue.
 
-The functions here lock and open the queues that a transaction touches, each once. At the end of the commit, the engine
-calls `fill_all`, which wakes the next tries of every opened queue and stores the changes. So opening a queue is enough
-to have it filled. Tables and `LimitedCall` call a queue's name ``line``, and a parameter `run` or `worker` is a key.
+1. `_engine/worker/step_limits.py` commits `try_acquire` before a try, again if the try is woken, and `release` after
+   it.
+2. Each function *opens* the queues that it touches, which locks and loads them once per transaction.
+3. At the end of the commit, the engine calls `fill_all`. It *fills* each opened queue, which wakes its next tries, and
+   stores the changes. So opening a queue is enough to have it filled.
+
+Writes are buffered, so `flush` comes before a query that must see them. A parameter `run` or `worker` is a key.
 """
 
 from __future__ import annotations
@@ -76,6 +80,7 @@ def try_acquire(transaction: Transaction, slot: StepSlot) -> bool:
     queue, writes = _open(transaction, call.queue), _open_queues_of(transaction).writes
     if writes.has_slot(slot.key):
         return True  # this commit is repeated, because its acknowledgement was lost
+    # The try's row in a queue; None if the try asks for the first time.
     wait = writes.find_wait(run.key, call.position)
     if wait is not None and wait.queue_name != call.queue:
         # The try waits in another queue, because a deploy has changed the limit's name or key.
@@ -166,8 +171,8 @@ def wake_if_limit_changed(transaction: Transaction, declared: Container[Declared
     """
     queue_names = [queue_name for (queue_name,) in transaction.rows("step_limits_after", after, _MAX_QUEUES_PER_COMMIT)]
     for queue in _open_all(transaction, queue_names):
-        first = queue.first_declaration()
-        if first is not None and first not in declared:
+        first_declaration = queue.first_declaration()
+        if first_declaration is not None and first_declaration not in declared:
             queue.force_wakeups()
     return queue_names[-1] if len(queue_names) == _MAX_QUEUES_PER_COMMIT else None
 
@@ -200,6 +205,7 @@ def fill_all(transaction: Transaction) -> None:
     queue_by_name, writes = _open_queues_of(transaction)
     queues = queue_by_name.values()
     writes.flush()
+    # Prefetch the tries at the front of each queue, and their runs.
     heads = transaction.prefetch("next_step_waits", filter(None, (queue.first_search for queue in queues)))
     transaction.preload(run for run, *_ in heads)
     for queue in queues:
@@ -210,7 +216,10 @@ def fill_all(transaction: Transaction) -> None:
 
 
 def _withdraw_stopped_runs(transaction: Transaction) -> None:
-    """Remove the tries of the attempts that this commit ends, and the reservations of the runs that it holds."""
+    """Take the tries of the attempts that this commit ends out of their queues.
+
+    The tries of a run that the commit holds, for example by a pause, stay queued and only lose their reservations.
+    """
     ended, held = _stopped_runs(transaction)
     _open_queues_of(transaction).writes.flush()
     keys = sorted(ended | held)
@@ -234,8 +243,8 @@ def _stopped_runs(transaction: Transaction) -> tuple[set[int], set[int]]:
     A run is held by a pause or an open gate, for example. Only runs whose format allows waiting steps are considered.
     """
     ended, held = set[int](), set[int]()
-    for altered in transaction.dirty_runs:
-        before, run = altered.before, altered.state
+    for dirty in transaction.dirty_runs:
+        before, run = dirty.before, dirty.state
         if before is None or run.format < STEP_LIMITS:
             continue
         if _has_ended_attempt(before, run):

@@ -1,15 +1,17 @@
 """`StepQueue`: the slots and the waiting tries of one step limit and key, within one transaction.
 
-Each try of a limited step needs a slot, and only `StepQueue.try_acquire` grants one. A transaction that frees room does
-not hand it over. It *wakes* the runs of the next tries, and *reserves* the room for a few seconds, in which they ask
-again. So the limit never depends on a woken run, and a run that finds no worker blocks nobody for long.
+Each try of a limited step needs a slot, and only `StepQueue.try_acquire` grants slots. There is *room* for a try if a
+slot is free, the rate allows a start, and the limit is not paused. A transaction that frees room does not hand it over.
+It *wakes* the runs of the next tries, and *reserves* the room for a few seconds, in which they ask again. So the limit
+never depends on a woken run, and a run that finds no worker blocks nobody for long.
 
-So that one run with many tries cannot starve the others, *tenants* (see `tenant_of`) take turns. Each waiting try gets
-the number of a round, its *turn*, which is one more than that of its tenant's last waiting try. The lowest turn goes
-first.
+So that one run with many tries cannot starve the others, *tenants* (see `tenant_of`) take turns. A waiting try's *turn*
+is one more than that of its tenant's last waiting try, and the lowest turn goes first. If A queues three tries and then
+B queues one, the order is A, B, A, A.
 
-`step_admission.py` opens the queues and stores them. The locks and the table of recent starts are shared with the
-limits of runs in `admission.py`. Tables and queries call a queue's name ``line``.
+A `Quota` allows `runs` tries at a time, and `starts` tries per `per_ms`; None means no limit. `step_admission.py` opens
+the queues and stores them. The locks and the table of recent starts are shared with the limits of runs in
+`admission.py`.
 """
 
 from __future__ import annotations
@@ -94,6 +96,7 @@ def _is_expected_soon(transaction: Transaction, run: RunState) -> bool:
     """
     if hold_reason_of(run, is_queue_paused=paused_runs(transaction).should_skip(transaction, run)) is not None:
         return False
+    # A worker has claimed the run already.
     if run.owner is not None:
         return True
     transaction.expect_read("living_workers")
@@ -208,6 +211,7 @@ class StepQueue:
         other_reservations = len(self._reserved_until_by_try) - had_reservation
         reason = reason_to_wait(self._quota, self._taken_slots + other_reservations, is_paused=is_paused)
         until = self._paused_until if is_paused else None
+        # `reason` and `until` tell people why the try waits.
         transaction.apply(run.key, c.QueueStep(run.epoch, call.position, call.step, call.limit, reason, until))
 
         since = transaction.now if wait is None else wait.since
@@ -221,10 +225,10 @@ class StepQueue:
         The result is the current time if there is room now. `reservation_ends` has the end of each reservation to
         respect.
         """
-        now, runs = self._transaction.now, self._quota.runs
-        if runs is not None and self._taken_slots >= runs:
+        now, max_slots = self._transaction.now, self._quota.runs
+        if max_slots is not None and self._taken_slots >= max_slots:
             return None
-        free_slots = _MAX_WAKEUPS if runs is None else min(runs - self._taken_slots, _MAX_WAKEUPS)
+        free_slots = _MAX_WAKEUPS if max_slots is None else min(max_slots - self._taken_slots, _MAX_WAKEUPS)
         # If all free slots are reserved, the next has room when the first reservation ends.
         slot_at = now if len(reservation_ends) < free_slots else min(reservation_ends)
         return max(slot_at, self._paused_until, self._rate_allows_at(reservation_ends))
@@ -233,7 +237,8 @@ class StepQueue:
         """Return the earliest time at which the rate allows another try, which may be the current time.
 
         A reservation counts as a start at the instant when its run was woken, but only for as long as the reservation
-        lasts.
+        lasts. For example, take 2 starts per minute, a start at 0 s, and a reservation until 15 s. At 12 s, the result
+        is 15 s, when the reservation ends. If its try has begun by then, the result becomes 60 s.
         """
         now, period_us = self._transaction.now, self._quota.per_ms * US_PER_MS
         if self._quota.starts is None:
@@ -282,11 +287,13 @@ class StepQueue:
     def end_reservation(self, run: int, position: str) -> None:
         """Release the room that is reserved for a woken try. The try may still ask for a slot later."""
         if self._reserved_until_by_try.pop((run, position), None) is not None:
+            # A reservation that ends now keeps the try marked as woken.
             self._writes.execute("reserve_for_step", run, position, self._transaction.now)
 
     def first_declaration(self) -> DeclaredLimit | None:
         """Return the step of the first waiting try, with the limit that it waits for; None if no try waits."""
         self._writes.flush()
+        # A limit without a key has a single queue, which has this name.
         has_key = self._queue_name != step_queue_name(self._limit_name, None)
         heads = self._first_waiting(1)
         return DeclaredLimit(heads[0].step, self._limit_name, has_key, self._quota) if heads else None
@@ -303,7 +310,10 @@ class StepQueue:
 
     @property
     def first_search(self) -> tuple[str, int, int, int] | None:
-        """The arguments of the first ``next_step_waits`` query of `fill`, for prefetching; None if no try waits."""
+        """The arguments of the first ``next_step_waits`` query of `fill`, for prefetching; None if no try waits.
+
+        They are the queue's name, the turn and the time of its front, and the row limit.
+        """
         return (self._queue_name, *self._front, self._estimate_room() + 1) if self._has_waiting else None
 
     def fill(self) -> None:
@@ -313,6 +323,7 @@ class StepQueue:
         """
         wakeups_left = _MAX_WAKEUPS
         while self._has_waiting:
+            # This is not the first round.
             if wakeups_left < _MAX_WAKEUPS:
                 self._writes.flush()  # or the query would return the tries that were just woken
             # Read one more try than can be woken. It becomes the new front, and shows that the queue is not empty.
@@ -339,9 +350,9 @@ class StepQueue:
 
     def _estimate_room(self) -> int:
         """Return an upper bound on how many tries can be woken now. It ignores recent starts and a pause."""
-        runs, starts, _ = self._quota
-        free_slots = _MAX_WAKEUPS if runs is None else runs - self._taken_slots
-        room = min(free_slots, starts or _MAX_WAKEUPS, _MAX_WAKEUPS) - len(self._reserved_until_by_try)
+        max_slots, max_starts, _ = self._quota
+        free_slots = _MAX_WAKEUPS if max_slots is None else max_slots - self._taken_slots
+        room = min(free_slots, max_starts or _MAX_WAKEUPS, _MAX_WAKEUPS) - len(self._reserved_until_by_try)
         return max(room, min(self._forced_wakeups, _MAX_WAKEUPS))
 
     def _first_waiting(self, count: int) -> list[_WaitingTry]:

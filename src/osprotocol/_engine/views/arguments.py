@@ -1,9 +1,14 @@
 """Builds the one-line excerpt of each run's arguments in a list of runs, and searches those arguments.
 
+`RunPage` in `lists.py` creates one `ArgumentSearch` for each page. In a search, it preselects runs in SQL by
+`fragment`, and calls `matches` for each. It then calls `excerpts` for the runs of the page.
+
 Both work on fully redacted values, whoever the caller is, so that a secret can be neither read in an excerpt nor
-guessed through a search. A value is secret if it looks like one, if the *secrets schema* stored with the input says so,
-or if the JSON Schema of the workflow's parameters does. `RunPage` in `lists.py` creates one `ArgumentSearch` for each
-page.
+guessed through a search. There are two stages:
+
+1. `mask_declared_secrets` applies the *secrets schema*, which is stored in the type metadata at the end of the input.
+2. `_redacted` applies the JSON Schema of the workflow's parameters (`secret_schema`), and masks what looks like a
+   secret.
 """
 
 from __future__ import annotations
@@ -91,6 +96,7 @@ class ArgumentSearch:
                 value = mask_declared_secrets(from_json(text), secrets_schema_of(text))
         except (CorruptDatabaseError, ValueError):
             return False
+        # A leaf is the path and the text of one string, number or boolean in the arguments.
         leaf_pairs = leaves(self._redacted(reader, workflow, value))
         # The mask is removed, so that a search for it does not find the runs that have secrets.
         searchable_text = "\n".join(f"{path}={leaf_text}" for path, leaf_text in leaf_pairs).replace(MASK, "\n").lower()
@@ -110,7 +116,8 @@ class ArgumentSearch:
         for word in self._words:
             # The sort is stable, so this moves the values that contain the word to the front.
             leaf_values.sort(key=lambda leaf: word not in leaf.text.lower())
-        # Each value is labelled with the last key of its path, if it has a path. No more values than characters fit.
+        # Each value is labeled with the last key of its path, if it has a path. A value takes at least one character,
+        # so `EXCERPT_CHARACTERS` also bounds how many values can fit.
         assignments = (
             f"{path.rpartition('.')[2]}={cut(leaf_text, VALUE_CHARACTERS)}".removeprefix("=")
             for path, leaf_text in islice(leaf_values, EXCERPT_CHARACTERS)
@@ -143,7 +150,11 @@ def _rarity(word: str) -> int:
 
 
 def _without_last_token(text: str) -> str:
-    """Drop the word or number at the end of truncated JSON, which may be incomplete."""
+    """Drop the word or number at the end of truncated JSON, which may be incomplete.
+
+    For example, ``{"note":"use sk-ab`` becomes ``{"note":"use `` with its space, and ``{"total":12`` becomes
+    ``{"total":``.
+    """
     # An odd number of quotes means that a string is open, and with escaped quotes one may be.
     may_be_in_string = text.count('"') % 2 == 1 or '\\"' in text
     if may_be_in_string and (last_word := _LAST_WORD.match(text[::-1])):

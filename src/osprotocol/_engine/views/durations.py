@@ -1,8 +1,12 @@
 """Reads how many runs ended recently, and how long those runs and their steps took.
 
 The health of queues and the console's charts use these numbers. To keep the cost independent of the number of runs,
-only a sample of each hour is read, and each sampled run has a *weight*: the number of runs that it represents.
-`read_buckets` instead returns exact all-time counters, which triggers maintain in the table ``ended_runs``.
+`sample_ended_runs` reads only the newest top-level runs of each *span*: one workflow, outcome and hour. Each sampled
+run has a *weight*, the number of runs that it represents. If a span has 250 runs, 100 are read, each with a weight of
+2.5.
+
+`read_history` adds the durations of steps. `read_buckets` instead returns exact all-time counters, which triggers
+maintain in the table ``ended_runs``.
 """
 
 from __future__ import annotations
@@ -119,6 +123,7 @@ def sample_ended_runs(reader: Reader, workflows: Collection[str], now: int, hour
     spans = [
         _HourSpan(name, status, end - HOUR_US, end) for name in workflows for status in OUTCOMES for end in span_ends
     ]
+    # `fetch` only shares a round trip: the rows are read below, and by `_ended_children`.
     first_child_queries = (("newest_of_workflow", (name, ALL_ROWS, _CHILD_PAGE_SIZES[0])) for name in workflows)
     reader.fetch([*first_child_queries, *(("ended_in_span", (*span, _RUNS_PER_SPAN)) for span in spans)])
     rows_by_span = {span: reader.rows_for_display("ended_in_span", (*span, _RUNS_PER_SPAN)) for span in spans}
@@ -138,12 +143,13 @@ def sample_ended_runs(reader: Reader, workflows: Collection[str], now: int, hour
 
 
 def _ended_children(reader: Reader, workflow: str, since: int, now: int) -> Iterator[EndedRun]:
-    """Yield the child runs of a workflow that completed or failed after `since`.
+    """Yield the child runs among a workflow's runs that completed or failed after `since`.
 
     No index orders child runs by their end, so this scans back from the workflow's newest run in growing pages. It
     stops after a page that has no child run or that reaches a run created before `since`. Child runs further back are
-    missed, such as one that began days ago and ended just now.
+    missed, such as a run that began days ago and ended just now.
     """
+    # `ALL_ROWS` is larger than any key, so the first page has the newest runs.
     before_key = ALL_ROWS
     for page_size in _CHILD_PAGE_SIZES:
         rows = reader.rows_for_display("newest_of_workflow", (workflow, before_key, page_size))
@@ -169,15 +175,15 @@ def read_history(reader: Reader, workflow: str, now: int) -> DurationHistory:
     """
     runs = list(sample_ended_runs(reader, [workflow], now, _HISTORY_HOURS))
     newest_rows = reader.rows_for_display("newest_of_workflow", (workflow, ALL_ROWS, _CHILD_PAGE_SIZES[0]))
-    run_keys = {(key,) for key, *_ in newest_rows}  # each tuple is the arguments of a query
+    key_arguments = {(key,) for key, *_ in newest_rows}  # each tuple is the arguments of a query
     count_by_hour_and_status = Counter[tuple[int, str]]()
     for run in runs:
         count_by_hour_and_status[run.hours_ago, run.status] += 1
         if count_by_hour_and_status[run.hours_ago, run.status] <= _JOURNALS_PER_SPAN:
-            run_keys.add((run.key,))
-    reader.prefetch("step_lengths", run_keys)
+            key_arguments.add((run.key,))
+    reader.prefetch("step_lengths", key_arguments)
     steps: dict[str, dict[int, list[int]]] = {}
-    for key in sorted(run_keys):
+    for key in sorted(key_arguments):
         for name, ended_at, duration_us in reader.rows_for_display("step_lengths", key):
             if 0 <= now - ended_at < _HISTORY_HOURS * HOUR_US and not name.startswith(START_STEP):
                 steps.setdefault(name, defaultdict(list))[(now - ended_at) // HOUR_US].append(duration_us)

@@ -1,8 +1,11 @@
 """Reads events and log lines, and converts them to their wire form, the public models of `protocol`.
 
-An event has two positions: its *number* counts within its run, and its *cursor* (the id of its journal row) counts
-across all runs. A function whose `key` is None reads the events of all runs, and takes a cursor where it would
-otherwise take a number. The module also collects what a run's descendants wait for, for the run's snapshot.
+An event's *number* counts within its run, and its *cursor* (the id of its journal row) counts across all runs. A
+parameter `key` is the key of a run. If it is None, the function reads the events of all runs, and takes a cursor where
+it would otherwise take a number. In the wire models, the field `key` is something else: the position of a step.
+
+In a *failover*, another PostgreSQL server takes over, which may lack the last events. The module also collects what a
+run's descendants wait for, for the run's snapshot.
 """
 
 from __future__ import annotations
@@ -31,6 +34,7 @@ def waits_of_descendants(reader: Reader, state: RunState) -> tuple[Waiting, ...]
 
     A pause that a child has merely inherited from its parent is left out.
     """
+    # This counts the run's children whose status is ``awaiting``.
     if not state.children_waiting:
         return ()
     waits: list[Waiting] = []
@@ -40,6 +44,7 @@ def waits_of_descendants(reader: Reader, state: RunState) -> tuple[Waiting, ...]
     for row in reader.rows_for_display("waiting_children", (state.key,)):
         child = run_of_row(row)
         child = child.replace(requests=tuple(requests_by_run.get(child.key, ())))
+        # The child was paused by this run, which still passes that pause on.
         has_inherited_pause = child.pause_by == f"run:{state.id}" and pause_for_children(state) is not None
         waits += [
             wait.model_copy(update={"run_id": child.id})
@@ -66,6 +71,7 @@ def events_after(
         limit: the maximum number of events.
         id_by_key: a cache of run ids, which this function updates. A stream passes the same one to each call.
     """
+    # `durable` returns the rows once they are replicated.
     if key is None:
         return _wire_events(reader, reader.durable(reader.rows_for_display("events_since", (after, limit))), id_by_key)
     rows = reader.durable(reader.rows_for_display("events_of_run", (key, after, limit)))
@@ -73,7 +79,7 @@ def events_after(
 
 
 class EventCursor:
-    """The read position of a stream in the events of one run, or of all runs if `key` is None.
+    """How far a stream has read in the events of one run, or of all runs if `key` is None.
 
     Attributes:
         after: the number of the last event that was read, or for all runs its cursor.
@@ -110,7 +116,7 @@ class EventCursor:
 def event_heads(reader: Reader, key: int, after: int, limit: int) -> list[EventHead]:
     """Return the events of a run with a number above `after`, without user values such as inputs and results."""
     heads = []
-    for number, at, kind, status, position, name, started_at, value, title in reader.rows_for_display(
+    for number, at, event_type, status, position, name, started_at, value, title in reader.rows_for_display(
         "heads_of_run", (key, after, limit)
     ):
         data = decode_or(value, dict, {})
@@ -118,13 +124,15 @@ def event_heads(reader: Reader, key: int, after: int, limit: int) -> list[EventH
             data["startedAt"] = readable_datetime(started_at)
         if title is not None:
             data["title"] = title
-        heads.append(EventHead(number, kind, readable_datetime(at), STATUS_BY_TEXT.get(status), position, name, data))
+        heads.append(
+            EventHead(number, event_type, readable_datetime(at), STATUS_BY_TEXT.get(status), position, name, data)
+        )
     return heads
 
 
 def events_with_value(reader: Reader, run_id: str, digest: str) -> list[tuple[str, str]]:
     """Return the type and name of each event of a run that refers to the large value with this digest."""
-    return [(kind, name) for kind, name in reader.rows("events_with", (run_id, f"%{digest}%"))]
+    return [(event_type, name) for event_type, name in reader.rows("events_with", (run_id, f"%{digest}%"))]
 
 
 def newest_events(reader: Reader, key: int | None, count: int) -> list[wire.Event]:
@@ -171,6 +179,7 @@ def wire_event(run_id: str, cursor: int, event: Event) -> wire.Event:
     Raises:
         CorruptDatabaseError: the event is damaged.
     """
+    # For a large value, `data` is the preview and `large` describes the whole value.
     data, large = preview(event.value)
     if event.type in ("step.completed", "run.completed"):
         data = {"result": data}
@@ -207,7 +216,7 @@ def log_lines(reader: Reader, key: int, after: int, limit: int) -> list[wire.Log
 @reads_stored
 def log_line(row: tuple[Any, ...]) -> wire.LogLine:
     """Return a row of ``logs`` in its wire form."""
-    number, at, level, message, attempt, step, fields, key = row
+    number, at, level, message, attempt, step, fields, position = row
     return wire.LogLine(
         number=number,
         at=to_datetime(at),
@@ -215,6 +224,6 @@ def log_line(row: tuple[Any, ...]) -> wire.LogLine:
         message=message,
         attempt=attempt,
         step=step,
-        key=key,
+        key=position,
         fields=decode_or(fields, dict, {}),
     )

@@ -1,8 +1,11 @@
 """Counts the runs that ended in a period: as a histogram over time, and as failures grouped by reason.
 
-The period is divided into *columns* of equal width, one for each bar of a chart. A *reason* is what similar errors of
-one workflow have in common; see `Reason`. Both results read a bounded number of rows. If the period has more runs, they
-cover only its newest part, and their start says where that part begins.
+The entries are `read_histogram` and `read_failures`. The period is divided into *columns* of equal width, one for each
+bar of a chart. A *reason* is what similar errors of one workflow have in common; see `Reason`. A run is *continued* if
+it has a retry or fork, its `successor`.
+
+Both results read a bounded number of rows. If the period has more runs, they cover only its newest part, and their
+start says where that part begins.
 """
 
 from __future__ import annotations
@@ -62,8 +65,10 @@ def period_of(filter: Filter, columns: int, now: int) -> Period:
     Raises:
         InvalidOptionError: the period is empty, or the number of columns is out of range.
     """
+    # This only validates the number.
     page_size(columns, "columns")
     after, before = ended_bounds(filter)
+    # The end is exclusive, so the default is the millisecond after now.
     end_ms = now // US_PER_MS + 1 if filter.ended_before is None else _divide_rounding_up(before, US_PER_MS)
     start_ms = end_ms - _DAY_US // US_PER_MS if filter.ended_after is None else after // US_PER_MS
     if start_ms >= end_ms:
@@ -88,8 +93,8 @@ def read_histogram(reader: Reader, run_filter: Filter, columns: int, dialect: Di
     period = period_of(run_filter, columns, now)
     if run_filter.failure is not None:
         return _histogram_of_reason(reader, run_filter, period, dialect, now)
-    # `_count` applies the workflow and status itself. It also leaves out children and continued failures, so a filter
-    # that merely excludes those needs no condition.
+    # `_count` applies the workflow and status itself. It also leaves out children and continued failures, so ``or
+    # None`` drops a False for those two fields.
     unindexed_filter = replace(
         run_filter,
         workflow=None,
@@ -146,6 +151,8 @@ def _count(
             *where,
         )
     )
+    # ``s`` has the start and end of each column. ``e`` has the pairs of workflow and status, from the small table of
+    # counters ``ended_runs``. The second count leaves out the continued runs.
     sql = f"""
 WITH RECURSIVE spans (since, until) AS (
   SELECT CAST(? AS bigint), CAST(? AS bigint)
@@ -155,6 +162,7 @@ SELECT s.since, e.status, sum(
   CASE e.status WHEN 'completed' THEN ({count_sql}) ELSE ({count_sql} AND coalesce(r.successor, '') = '') END
 ) FROM spans s, (SELECT DISTINCT workflow, status FROM ended_runs WHERE {selection_sql}) e GROUP BY s.since, e.status
 """  # noqa: S608
+    # The placeholders of ``spans``: the first column's start and end, the width, and the end of the period.
     bounds = (period.start, period.start + period.width, period.width, period.end)
     # The subquery occurs twice in the SQL, so its values are bound twice.
     rows = reader.rows(sql, (*bounds, *values, *values, *selection_values))
@@ -165,8 +173,8 @@ def _readable_period(period: Period, counts: dict[tuple[int, str], int]) -> Peri
     """Return the newest columns that together have at most `_MAX_SCANNED_RUNS` runs, but at least one column."""
     remaining_rows = _MAX_SCANNED_RUNS
     for column in reversed(range(period.columns)):
-        since = period.start + column * period.width
-        remaining_rows -= sum(counts.get((since, status.value), 0) for status in RunStatus)
+        column_start = period.start + column * period.width
+        remaining_rows -= sum(counts.get((column_start, status.value), 0) for status in RunStatus)
         if remaining_rows < 0:
             return period.without_first(min(column + 1, period.columns - 1))
     return period
@@ -197,6 +205,7 @@ def _histogram_of_reason(reader: Reader, run_filter: Filter, period: Period, dia
     dropped, except for the last column.
     """
     grouped = read_failures(reader, run_filter, period.columns, dialect, now)
+    # The filter names one reason, so there is at most one item.
     column_counts = grouped.items[0].columns if grouped.items else (0,) * period.columns
     starts = range(period.start, period.end, period.width)
     counts = {
@@ -264,6 +273,7 @@ def read_failures(reader: Reader, run_filter: Filter, columns: int, dialect: Dia
     read. If there are more, the `start` of the result is moved forward to where the runs are complete.
     """
     period = period_of(run_filter, columns, now)
+    # `to_retry` narrows the filter to the runs that `retry_many` would select.
     where, values = _conditions_without_period(to_retry(run_filter), dialect)
     condition = " AND ".join(("r.status = 'failed'", "r.ended_at >= ?", "r.ended_at < ?", *where))
     # Only fixed text is joined here; the caller's values are bound.

@@ -1,8 +1,10 @@
 """Translates a `Filter` of runs into SQL, for lists, counts and pruning.
 
-The SQL is assembled from fixed text only, and every value from a caller is bound as a parameter. In the conditions,
-``r`` is the table of runs. The planner uses a partial index only if a query repeats the index's condition, so even a
-rewording can turn a lookup into a scan.
+`conditions` returns the tests for a ``WHERE`` clause, in which ``r`` is the table of runs. `is_served_by_index` and the
+queries for keys let a caller avoid a scan of the whole table. `Dialect` has the SQL that differs between the stores.
+
+The SQL is assembled from fixed text only, and every value from a caller is bound as a parameter. The planner uses a
+partial index only if a query repeats the index's condition, so even a rewording can turn a lookup into a scan.
 """
 
 from __future__ import annotations
@@ -22,7 +24,7 @@ _UNFINISHED = "r.ended_at IS NULL"
 _UNSUCCESSFUL = "r.ended_at IS NOT NULL AND r.status <> 'completed'"
 _OF_WORKFLOW = "r.workflow = ?"
 _SELECTIVE_CONDITIONS = frozenset((_UNFINISHED, _UNSUCCESSFUL))
-"""The conditions that few runs meet and that have their own partial index. A scan with one needs no slices."""
+"""The conditions that few runs meet and that have their own partial index, so that one query can read all matches."""
 _TIME_BOUNDS = (
     ("started_after", "created_at", ">="),
     ("started_before", "created_at", "<"),
@@ -76,6 +78,7 @@ def conditions(filter: Filter, dialect: Dialect) -> tuple[list[str], list[Any]]:
         where.append("r.parent = (SELECT key FROM runs WHERE id = ?)")
         values.append(filter.parent_id)
     if filter.continued is not None:
+        # `successor` is the id of the run's retry or fork: NULL if it never had any, and '' if that was deleted.
         where.append("r.successor <> ''" if filter.continued else "coalesce(r.successor, '') = ''")
     if filter.retrying:
         where += [_UNFINISHED, IS_RETRYING]
@@ -87,6 +90,7 @@ def conditions(filter: Filter, dialect: Dialect) -> tuple[list[str], list[Any]]:
 def is_served_by_index(where: list[str]) -> bool:
     """Return whether a page of the runs that meet these `conditions` is cheap, however many runs are stored."""
     is_selective = not _SELECTIVE_CONDITIONS.isdisjoint(where)
+    # Without a condition, or with only the workflow, an index returns the matches in the order of the page.
     return is_selective or where in ([], [_OF_WORKFLOW])
 
 
@@ -125,6 +129,7 @@ def candidate_keys_query(filter: Filter) -> Subquery | None:
     if filter.labels:
         name, value = next(iter(filter.labels.items()))
         return Subquery("SELECT run AS key FROM labels WHERE name = ? AND value = ?", [name, value])
+    # False selects only top-level runs, which is all that this index covers. None would select children too.
     if filter.ended_after is not None and filter.children is False:
         return ended_keys_query(filter)
     return None
@@ -133,6 +138,7 @@ def candidate_keys_query(filter: Filter) -> Subquery | None:
 def ended_keys_query(filter: Filter) -> Subquery:
     """Return an indexed query for the keys of the top-level runs that ended in a filter's period."""
     # The index begins with the workflow and the status, so the query lists both even if the filter does not.
+    # ``ended_runs`` is a small table of counters, which names every workflow that has ended runs.
     workflow_sql, workflow_values = "IN (SELECT workflow FROM ended_runs)", list[Any]()
     if filter.workflow is not None:
         workflow_sql, workflow_values = "= ?", [filter.workflow]
@@ -149,6 +155,7 @@ def ended_bounds(filter: Filter) -> tuple[int, int]:
     after, before = filter.ended_after, filter.ended_before
     return (
         0 if after is None else instant_of("ended_after", after),
+        # `ALL_ROWS` is larger than any instant.
         ALL_ROWS if before is None else instant_of("ended_before", before),
     )
 

@@ -1,8 +1,10 @@
 """Explains why a run cannot begin until a person acts, for the `stuck` text of the run's snapshot.
 
-Two causes are covered. The run's queue or workflow may be paused. Or the run is queued under a concurrency limit, and
-every slot belongs to a *held* run: one that is paused or needs an answer, or that only waits for such children. The
-stored name of a limit's queue is `line`, and the query ``places`` returns the runs that have its slots.
+Two causes are covered:
+
+- `describe_queue_pause`: the run's workflow, or its queue of workers, is paused.
+- `describe_held_slots`: the run waits in the queue of a concurrency limit (`RunState.line`), and every slot belongs to
+  a *held* run. Such a run is paused or needs an answer, or only waits for held children.
 
 A text that names a run must end with ``'osp show ID'``. `runs_named_in` finds the run by that hint, so that the server
 can hide it from viewers who may not see it.
@@ -39,6 +41,7 @@ def describe_queue_pause(reader: Reader, state: RunState) -> str | None:
 
 def describe_held_slots(reader: Reader, state: RunState) -> str | None:
     """Explain why no slot will become free for a queued run until a person acts; None if a slot may become free."""
+    # How many runs the limit allows at a time; None if it only limits the rate.
     slot_count = admission.Quotas(reader.rows_for_display).of(state).runs
     # A run in a side queue uses the slot of an ancestor, and waits only for the rate limit.
     if slot_count is None or str(state.line).endswith(admission.SIDE_QUEUE_SUFFIX):
@@ -46,6 +49,7 @@ def describe_held_slots(reader: Reader, state: RunState) -> str | None:
     if _why_all_held(reader, _holder_keys(reader, state, limit=1)) is None:
         return None  # usually the first holder is not held, so the others need not be read
     holder_keys = _holder_keys(reader, state, limit=ALL_ROWS)
+    # A slot is free already.
     if len(holder_keys) < slot_count:
         return None
     reason = _why_all_held(reader, holder_keys)
@@ -53,7 +57,7 @@ def describe_held_slots(reader: Reader, state: RunState) -> str | None:
 
 
 def _holder_keys(reader: Reader, queued: RunState, limit: int) -> list[int]:
-    """Return the keys of the runs that have the slots for which a run is queued."""
+    """Return the keys of up to `limit` runs that have the slots for which a run is queued. SQL calls slots places."""
     return [key for key, _run_id in reader.rows_for_display("places", (queued.line, limit))]
 
 
@@ -74,6 +78,7 @@ def _why_held(reader: Reader, run: RunState) -> str | None:
     """
     if hold_reason_of(run) == "pause":
         return f"run {run.id} is paused; see 'osp show {run.id}'"
+    # The reason "request" is an open request that holds the whole run, such as an approval from outside its code.
     needs_attention = any(request.kind == "attention" for request in run.requests)
     if needs_attention or hold_reason_of(run) == "request":
         verb_phrase = "is cancelling, and its cleanup needs" if run.cancel == "cancelling" else "needs"

@@ -1,8 +1,12 @@
 """Reads pages of runs, for lists and searches.
 
-A page is filled from one *slice* of the table at a time, which is a range of row keys; `paging.py` says why. Most of a
-filter becomes SQL conditions on the run ``r`` (`filters.py`). The failure reason and the search of arguments are
-checked here, on the selected rows. Every value from a caller is bound as a parameter.
+A filter that few runs match could make one query scan the whole table. So a page is filled from one *slice* at a time,
+a range of run keys, each in a read of its own (see `paging.py`). If an index serves the filter, the whole remaining
+range is one slice.
+
+Most of a filter becomes SQL conditions on the run ``r`` (`filters.py`). The failure reason and the search of arguments
+(`arguments.py`) are checked in Python, on the selected rows. Every value from a caller is bound as a parameter.
+`ALL_ROWS` is larger than any key, and so stands for no upper bound.
 """
 
 from __future__ import annotations
@@ -80,8 +84,9 @@ class RunPage:
         self._created_since = 0
         if self._is_searching:
             self._needs_no_slices = filter.parent_id is not None
-            # Preselect the runs whose input contains the fragment, or is a large value, which is stored elsewhere. The
-            # subquery is scalar, so the planner cannot turn it into a join that reads all events.
+            # Preselect the runs whose input (event 1) contains the fragment, which is the most distinctive search word,
+            # or is a large value, which is stored elsewhere. The subquery is scalar, so the planner cannot turn it into
+            # a join that reads all events.
             may_match = f"{HAS_LARGE_VALUE_SQL} OR {dialect.in_value}"
             self._where.append(f"(SELECT {may_match} FROM journal WHERE run = r.key AND number = 1)")  # noqa: S608
             self._values.append(dialect.pattern_of(self._arguments.fragment))
@@ -89,7 +94,7 @@ class RunPage:
                 self._created_since = from_datetime(filter.started_after)
 
     def _narrow(self, reader: Reader, keys_sql: str, values: list[Any]) -> None:
-        """Narrow the scan with an indexed query for the keys of candidates.
+        """Narrow the scan with an indexed query for the keys of *candidates*, the runs that may match.
 
         If there are few candidates, only those are scanned. Otherwise the scan may at least begin at the newest
         candidate.
@@ -122,6 +127,7 @@ class RunPage:
             self._after = last_key if is_slice_done else rows[-1][_KEY]
         else:
             self._before = first_key if is_slice_done else rows[-1][_KEY]
+        # The page is complete if it is full, or if the finished slice was the whole remaining range.
         return len(self._entries) > self._limit or (is_slice_done and self._needs_no_slices)
 
     def _prepare(self, reader: Reader) -> None:

@@ -1,11 +1,13 @@
 """Follows a run as it changes, and reads the parts that its steps stream.
 
-A *part* is a piece of live output that a step sends while it executes, such as a few tokens from a model. Parts are
-stored outside the journal, and deleted soon after their try ends. `RunFollower` is the loop that reads, yields and
-waits, which `stream.py` shares. `PartsReader` uses it to return the parts of the tries in progress.
+A *part* is a piece of live output that a step sends while it executes, such as a few tokens from a model. `RunFollower`
+is the loop that reads, yields and waits, which `stream.py` shares. `PartsReader` uses it to return the parts of the
+tries in progress.
 
-Parts are numbered within their run, starting at ``epoch * NUMBERS_PER_CLAIM`` for each claim, so a part's number also
-says under which claim it was sent.
+Parts are stored outside the journal, and deleted soon after their try ends. A row has a list of parts, or is the *end
+marker* of a try. Parts are numbered within their run, starting at ``epoch * NUMBERS_PER_CLAIM`` for each claim, so a
+part's number also says under which claim it was sent. In a `Part`, `key` is the step's position, and `attempt` is the
+number of the try.
 """
 
 from __future__ import annotations
@@ -79,6 +81,7 @@ class RunFollower(ABC, Generic[T]):
         Raises:
             RunNotFoundError: the run was deleted.
         """
+        # The first two are the queries of `reader.load`.
         reader.fetch([("load_run", (self.key,)), ("open_requests", (self.key, None)), *needs])
         state = reader.load(self.key)
         if state is None or state.id != self.run_id:
@@ -176,6 +179,7 @@ class PartsReader(RunFollower[Part]):
         live_epoch = state.epoch + 1 if state.owner is None else state.epoch
         first_live_number = live_epoch * NUMBERS_PER_CLAIM
         is_rewound = self._last_number >= (state.epoch + 1) * NUMBERS_PER_CLAIM  # a failover has lost the claim
+        # Begin, or begin again, just before the parts of the live claim.
         if self._initial_end_by_position is None or is_rewound:
             self._initial_end_by_position = dict(reader.rows("ended_parts", (self.key,)))
             self._last_number = first_live_number - 1
@@ -187,8 +191,8 @@ class PartsReader(RunFollower[Part]):
             # A try of an earlier claim is over, even if its worker died before it stored an end marker.
             parts += [
                 self._end_try(position)
-                for position, (last, _) in list(self._open_try_by_position.items())
-                if last.number < first_live_number
+                for position, (last_part, _) in list(self._open_try_by_position.items())
+                if last_part.number < first_live_number
             ]
         return parts
 
@@ -212,15 +216,16 @@ class PartsReader(RunFollower[Part]):
         if number <= self._initial_end_by_position.get(position, 0) or data == "[]":
             return []
         parts: list[Part] = []
-        sent = 0
+        seen_count = 0
         if position in self._open_try_by_position:
-            last, sent = self._open_try_by_position[position]
+            last_part, seen_count = self._open_try_by_position[position]
             # The open try ends with its end marker, or with a row of another try or claim.
-            is_same_claim = last.number // NUMBERS_PER_CLAIM == number // NUMBERS_PER_CLAIM
-            if data is None or last.attempt != attempt or not is_same_claim:
+            is_same_claim = last_part.number // NUMBERS_PER_CLAIM == number // NUMBERS_PER_CLAIM
+            if data is None or last_part.attempt != attempt or not is_same_claim:
                 parts.append(self._end_try(position))
-                sent = 0
-        missed = sent_before - sent
+                seen_count = 0
+        # The parts between those already seen and this row were deleted before they could be read.
+        missed = sent_before - seen_count
         for part_number, value in enumerate(values, number):
             parts.append(Part(number=part_number, step=step, key=position, attempt=attempt, data=value, missed=missed))
             missed = 0

@@ -1,11 +1,13 @@
 """Computes the health of each workflow and queue: waiting runs, workers, retries and recent throughput.
 
 This is the read model behind the console's Today and workflow pages, `osp queues`, `osp doctor` and the metrics. It
-reads only the database, so it works when no worker is running.
+reads only the database, so it works when no worker is running. `_QueueHealthReader.read` collects counts in lanes, and
+`_health_of` turns each lane into a `QueueHealth`.
 
-A *lane* is one workflow in one queue of workers, and becomes one `QueueHealth`. A run is in the queue that its workflow
-*declares*, unless its start *chose* another. A run is *ready* if it waits only for a worker, *limited* if it waits for
-a slot under a limit, and *unserved* if no live worker can execute it.
+A *lane* is one workflow in one queue of workers. A run is in the queue that its workflow *declares*, unless its start
+*chose* another. A run is *ready* if it waits only for a worker, *limited* if it waits for a slot under a limit, and
+*unserved* if no live worker can execute it. A `Peer` is the row of a worker, whose column ``accepts`` lists the
+worker's workflows.
 """
 
 from __future__ import annotations
@@ -190,6 +192,7 @@ class _QueueHealthReader:
         self._lanes = defaultdict[tuple[str, str], _Lane](_Lane)
         # Later entries override earlier ones. So the newest worker decides which queue a workflow declares, and a live
         # worker takes precedence over one that has left.
+        # The query returns all workers, including those that have left, oldest first.
         accepts_columns = [accepts for _, accepts in reader.rows_for_display("code_of_workers")]
         accepts_columns += [peer.accepts for peer in self._live_peers]
         self._declared_queue_by_workflow = {
@@ -250,6 +253,7 @@ class _QueueHealthReader:
             self._lane("", queue)
 
     def _add_unfinished(self) -> None:
+        """Add the unfinished runs to their lanes: counts, retries, attention requests and queued steps."""
         read_rows = self._reader.rows_for_display
         groups = list(map(_RunGroup._make, read_rows("unfinished_groups", (self._now,))))
         groups = [group for group in groups if self._is_wanted(group.workflow)]
@@ -287,6 +291,7 @@ class _QueueHealthReader:
         retrying_rows = read_rows("retrying_runs") if has_retries else []
         for workflow, queue, key, paused_us, retrying_json in retrying_rows:
             if match := _RETRY_TIMES.match(retrying_json):
+                # `until` is stored without the time that the run has been paused, which is added back.
                 since, failed_at, until = map(int, match.groups())
                 self._lane(workflow, queue).retries.append(_RetryingRun(failed_at, key, since, until + paused_us))
         for workflow, queue, opened_at, request_id, key in read_rows("open_attention"):
@@ -294,7 +299,10 @@ class _QueueHealthReader:
                 self._lane(workflow, queue).attention.append(_AttentionRequest(opened_at, request_id, key))
 
     def _count_unserved(self, group: _RunGroup) -> None:
-        """Count the runs of an unclaimed group as unserved if no live worker can execute its newest run."""
+        """Count the moving runs of an unclaimed group as unserved if no live worker can execute its newest run.
+
+        This may also record the workflow's declared queue, so call it before `_count`.
+        """
         run = self._load(group.key)
         if run is None or any(peer.definition_for(run, self._load) for peer in self._live_peers):
             return
@@ -313,6 +321,7 @@ class _QueueHealthReader:
             workflow=workflow,
             queue=queue,
             ready=lane.ready_by_instant.total(),
+            # With `now` in the list, the result is 0 if no run waits.
             oldest_wait_ms=(now - min([now, *lane.ready_by_instant])) // US_PER_MS,
             limited=lane.limited_by_instant.total(),
             oldest_limited_ms=(now - min([now, *lane.limited_by_instant])) // US_PER_MS,
@@ -342,6 +351,7 @@ class _QueueHealthReader:
         for newest in sorted(retries, reverse=True):
             with suppress(CorruptDatabaseError):  # fall back to the next most recent failure
                 if (run := self._load(newest.key)) and (last_failure := retrying_of(run)):
+                    # How long each run has been retrying. Time after its next try was due does not count.
                     durations_us = (min(self._now, retry.next_at) - retry.since for retry in retries)
                     return Retries(
                         runs=len(retries),
