@@ -1,19 +1,18 @@
 """The runtime's interface for the adapters of agent frameworks. `agents/` imports nothing else of the runtime.
 
-An adapter makes an agent durable by turning its model and tool calls into steps. The agent runs as *hosted code*:
-inside `ctx.host`, which lets it create its own asyncio tasks. This facade never exposes the attempt or its records, so
-the runtime can change without the adapters. If an adapter needs more, add an operation here.
+An adapter makes an agent durable by turning its model and tool calls into steps. The agent runs as hosted code, inside
+`ctx.host`. This facade never exposes the attempt or its records, so the runtime can change without the adapters. If an
+adapter needs more, add an operation here. The sections are independent:
 
-- `workflow_run` returns the current run, and `current_host` the enclosing `ctx.host`. Both can look up records.
+- `workflow_run` returns the current run, and `current_host` the enclosing `ctx.host`. Both can look up records, which
+  they return as `PastOperation`.
 - `call_as_step` executes a call as a step, and `as_agent_step` lets an adapter control the running step.
 - `storage_in_step` and `storage_in_code` store the record of a tool call.
-- `ParallelCalls` delays the error of a tool call until the concurrent steps have ended.
 
-A *verdict* is the recorded rule for a tool call, such as to allow it or to ask a person. *Parts* are the output that a
-step streams, such as tokens. The *content* of an operation is the data that it is about, such as a prompt.
-
-A *pass* is one call of the workflow's function. A *retry* of a failed run frees the positions of the operations that
-it executes again. Their records are *set aside*, and a call at any position may still reuse them.
+A *verdict* is the recorded rule for a tool call, such as to allow it or to ask a person. The *content* of an operation
+is the data that it is about, such as a prompt. Its *subject* is a digest of that content, and its *topic* a digest of
+all enclosing contents; see `about`. A retry of a failed run frees the positions of the operations that it executes
+again. Their records are *set aside*, and a call at any position may still reuse them.
 """
 
 from __future__ import annotations
@@ -113,6 +112,7 @@ class WorkflowRun:
     @property
     def is_past_journal(self) -> bool:
         """Whether nothing in the journal shows that an earlier pass has come this far."""
+        # None stands for code outside any branch, such as a hosted task.
         return self._attempt.journal.is_new(None) and not self.has_more_to_replay
 
     @property
@@ -161,7 +161,7 @@ class WorkflowRun:
         return has_only_verdicts_after(self._attempt.history, last, self.local(VerdictMarkerCheck))
 
     def was_begun_by_old_release(self, running: AgentStep) -> bool:
-        """Return whether a release up to 0.3.0 began an earlier try of a step.
+        """Old releases only: return whether a release up to 0.3.0 began an earlier try of a step.
 
         Those releases gave the step's idempotency key to all tool calls in the step, and recorded none of them.
         """
@@ -186,6 +186,7 @@ class WorkflowRun:
     def delay_parking(self, seconds: float) -> Callable[[], None]:
         """Keep the run in memory for up to `seconds`, and return a function that ends the delay early."""
         loop = self._attempt.worker.loop
+        # Busy work keeps the run from being parked. It produces no outcome, and its end pumps the attempt.
         end_delay = self._attempt.scheduler.track_work(self._attempt.pump, is_busy=True, for_outcome=False)
 
         def release() -> None:
@@ -205,6 +206,7 @@ class WorkflowRun:
         """
         attempt = self._attempt
         stream = attempt.worker.running.parts
+        # `attempt` is the number of the try, which is always the first here.
         step_parts = StepParts(attempt.journal, name, position=key, attempt=1)
         for part in parts:
             step_parts.add(part)
@@ -344,6 +346,8 @@ class PastOperation:
         this.
         """
         attempt = self._attempt
+        # The fields are: where, what the journal has, what the code does, the text, no further payload, and what
+        # ``accept`` stores.
         difference = _DifferenceWithOwnAdvice(
             self.position, f"an answer for {self.name}", instead, prompt, {}, _SKIPPED_ANSWER
         )
@@ -441,7 +445,7 @@ class AgentHost:
 
     @property
     def has_old_steps(self) -> bool:
-        """Whether release 0.1 began the outermost `ctx.host`. It is the same in every pass."""
+        """Old releases only: whether 0.1 began the outermost `ctx.host`. The answer is the same in every pass."""
         return self._numbering.has_old_steps
 
     @property
@@ -470,17 +474,18 @@ class AgentHost:
     def takes_new_path(self, place: Any, *, is_recorded: bool) -> bool:
         """Return whether an adapter may behave differently from release 0.2.0 at a point in its code.
 
-        The answer is False if a release up to 0.2.0 may have reached that point, and it is the same in every pass.
-        `place` is any data that identifies the point. `is_recorded` says that the journal already has the operation at
-        that point, in which case no new choice of path is stored.
+        This works like `ctx.patched`, and may store a marker, so that the answer is the same in every pass. It is False
+        if a release up to 0.2.0 may have reached that point. `place` is any data that identifies the point.
+        `is_recorded` says that the journal already has the operation at that point, in which case no new choice of path
+        is stored.
         """
         return self._numbering.takes_new_path(AdapterPath(digest_of_data(place)), is_recorded=is_recorded)
 
     def label(self, kind: str, content: Any, proposed: str) -> str:
         """Return the label that something had in earlier passes, such as the id of an agent's run, or else `proposed`.
 
-        The thing is recognized by its `kind` and `content`. The content also narrows the current task's topic, as in
-        `about`.
+        The thing is recognized by its `kind` and `content`. This also narrows the current task's topic by the content,
+        as `about` does, but does not restore it afterward.
         """
         subject, topic = subject_and_topic(content)
         current_topic.set(topic)
@@ -585,12 +590,14 @@ async def call_as_step(
             return await (body() if sharing_codec is None else sharing_codec.run_try(body))
         except Exception as error:
             delay_us = None if attempt is None else delay_us_of(error, shown_now(attempt.worker.clock))
+            # `operations/steps/retries.py` reads this attribute, and waits at least that long before the next try.
             if delay_us:
                 vars(error)[MIN_DELAY_ATTRIBUTE] = delay_us
             raise
 
     run.__module__, run.__qualname__ = _STEP_ORIGIN
     with nullcontext() if content is None else about(content):
+        # `calls/captured_state.py` reads this attribute, and makes the topic a part of the step's identity.
         vars(run)[TOPIC_ATTRIBUTE] = current_topic.get()
         step_function = step(name=name, codec=sharing_codec or codec, **options)(run)
         if sharing_codec is None:

@@ -2,10 +2,14 @@
 
 The code *claims* a record by making the same call at the record's position. Unchanged code has claimed every record by
 the time it has received all recorded outcomes, so a record that stays unclaimed means that the code has changed.
-Nothing new starts, and the run does not end, until all records are claimed. Workers and `osp check` both use these
-functions, so they reach the same verdict.
+Nothing new starts, and the run does not end, until all records are claimed.
 
-A *position* such as ``3.2.4`` is the fourth operation in the second branch of the third; see `_lifecycle/positions.py`.
+1. `Attempt.start` passes `open_records` to the `ReplayCursor`, which expects them besides the recorded outcomes.
+2. Whenever no branch waits for the next expected record, `Attempt.pump` asks `is_stuck_after_renumbering`.
+3. If the code is stuck, or ends too early, `unclaimed_difference` describes the mismatch for a person.
+
+A position such as ``3.2.4`` is the fourth operation in the second branch of the *group* at ``3``: a gather, map, race,
+saga block or `ctx.host`. Its *prefix* is ``3.2.``. Records are numbered in the order of the journal.
 """
 
 from __future__ import annotations
@@ -73,9 +77,11 @@ def open_records(caller: Caller) -> dict[str, Recorded]:
 def _may_take_other_path(caller: Caller, unfinished: Recorded) -> bool:
     """Return whether a failure or a stop interrupted an operation, and the code has not changed since."""
     history = caller.history
+    # `retry_event_number` is that of the event that ended the previous attempt; 0 if there was none.
     is_from_failed_attempt = unfinished.last.number <= history.retry_event_number
     if is_from_failed_attempt and unfinished.code == caller.workflow.code:
         return True
+    # The step was running when its worker stopped, and the source that began it is the one that runs now.
     return unfinished.position in history.interrupted and caller.has_written(unfinished)
 
 
@@ -104,6 +110,7 @@ def is_stuck_after_renumbering(cursor: ReplayCursor, scheduler: Scheduler, pendi
     healthy run.
     """
     missing = cursor.expected
+    # Not stuck: nothing is expected, a branch waits for the record, or a read in flight may still resume a branch.
     if missing is None or missing.position in scheduler.waits or scheduler.pending_lookups:
         return False
     branches = scheduler.branches.values()
@@ -111,6 +118,7 @@ def is_stuck_after_renumbering(cursor: ReplayCursor, scheduler: Scheduler, pendi
         return True
     if pending_work.may_call_unprompted:  # Some code may still make a call without receiving an outcome first.
         return False
+    # The last chance is an edited call in the `ctx.host` around the record, if there is such a host.
     host_position = group_of(missing.position)
     hosted = next((branch.hosted for branch in branches if branch.position == host_position), None)
     return hosted is None or not hosted.renumber(missing)
@@ -150,6 +158,7 @@ def record_unread_answer(journal: Journal, position: str, stop: Callable[[Differ
     history, recorded = journal.history, journal.history.recorded.get(position)
     if journal.claim.is_over or history.markers.has(position, UnreadAnswer()):
         return
+    # No earlier pass has continued after the request, so none can be shown to have used the answer.
     if recorded is None or not history.has_passed(next_position(position)):
         journal.mark(position, UnreadAnswer())
     elif recorded.format > FIRST_FORMAT and recorded.code != journal.claim.workflow.code:

@@ -2,18 +2,17 @@
 
 An attempt composes the parts of the interpreter, and decides what happens next. One rule makes replay exact: an outcome
 is delivered only while all branches are suspended, one outcome at a time, in the order in which the outcomes entered
-the journal. New and replayed outcomes take the same path, through `Attempt.pump`.
-
-A *branch* is the workflow's function or one member of a gather, map or race. *Hosted code* runs inside `ctx.host`, and
-creates its own tasks. A *hold* is a reason why nothing new may start, such as a pause. A *mismatch* is a difference
-between the code and its journal, and a *patch* is a call of `ctx.patched`, with which changed code keeps old runs on
-their old path. Code *claims* a record by making the recorded call again; see `accounting.py`.
-
-Who calls what:
+the journal. New and replayed outcomes take the same path, through `Attempt.pump`. Who calls what:
 
 - The worker calls `start` once, and `on_change` after each commit that changes the run.
-- Each operation of `ctx` calls `enter`. If it is new, it then waits in `pass_boundary`.
+- Each operation of `ctx` calls `enter`. If it is new, it then waits in `pass_boundary`. Each try of a step lies between
+  `begin_step` and `end_step`.
 - The scheduler calls `pump` when no branch can run. It continues with `_replay_next` or `_deliver_new`.
+
+A *hold* is a reason why nothing new may start, such as a pause. A *mismatch* is a difference between the code and its
+journal, and a *patch* is a call of `ctx.patched`, with which changed code keeps old runs on their old path. A *misuse*
+is a mistake such as a missing `await`, which fails the attempt even if the code catches the error. Code *claims* a
+record by making the recorded call again (`accounting.py`), whereas `Attempt.claim` is the worker's claim on the run.
 
 Members without an underscore have been released, so keep their names. `_compat/attempt.py` reaches attributes of the
 parts by strings. `ReplayCheck` (`_runtime/replay_check.py`) overrides `pump`, `has_ended` and `_stop_for`.
@@ -278,6 +277,8 @@ class Attempt:
     def start(self, code: Coroutine[Any, Any, Any]) -> None:
         """Start the workflow's code as the root branch, after determining which recorded calls it has to make."""
         history, workflow = self.history, self.claim.workflow
+        # Give the steps that were running when a worker stopped their positions back, so that calls are compared with
+        # them.
         if history.interrupted and not workflow._is_task:
             history.admit_interrupted(self.caller.has_written)
         if history.recorded:
@@ -295,10 +296,12 @@ class Attempt:
         result, error, stall = None, None, self.worker.stall
         branch.set_coroutine(coroutine)
         try:
+            # `drive` (`driver.py`) awaits the coroutine, and reports each suspension to the scheduler.
             result = await drive(coroutine, branch, stall, self.eviction, self.cancellation, self.diagnostics)
         except BaseException as raised:  # noqa: BLE001 - whatever the user's code raises ends its attempt
             error = raised
         finally:
+            # The driver abandons code that keeps swallowing `Unwind`. Closing it would resume it.
             if coroutine not in abandoned_coroutines:
                 coroutine.close()
             self.scheduler.remove(branch)
@@ -379,11 +382,13 @@ class Attempt:
                 if not waits_if_held:
                     return
                 await self.scheduler.wait_on(branch, self.barrier.enqueue(branch))
+            # A straggler is work that was stopped but has not ended, such as a step's thread.
             elif cancellation.stragglers and (straggler := cancellation.predecessor_of(branch)):
                 await cancellation.wait_for(branch, straggler, self.outcome_queue)
             elif not durable:
                 return
             else:
+                # An effect is about to begin, so stop lingering. `is_busy` keeps the run from being parked.
                 self.eviction.activate()
                 if write_buffer.durable < write_buffer.seen:  # The code has seen a write that is not committed yet.
                     await self.scheduler.wait_on(branch, write_buffer.when_synced(), is_busy=True)
@@ -445,6 +450,7 @@ class Attempt:
         if claim.phase is Phase.LOADING:
             self.journal.keep_unread(events)
             return
+        # The commit has marked the run as executing again, so the attempt follows without a write of its own.
         if state.executing and claim.phase is Phase.AWAITING:
             self.eviction.activate(is_stored=True)
         self.barrier.update()
@@ -453,6 +459,7 @@ class Attempt:
         # `apply` reads the new events, and returns whether they have moved timers, as the end of a pause does.
         if self.journal.apply(changes) and self._outcome_queue is not None:
             self._outcome_queue.shift_timers()
+        # A cancel is ``asked`` until the user's ``before_cancel`` has accepted it, and ``cancelling`` afterward.
         if state.cancel == "asked" and "cancel" not in self.eviction.pending_verdicts:
             self.worker.judge_cancel(self)
         if self.scheduler.runnable == 0:
@@ -465,6 +472,7 @@ class Attempt:
         """
         claim, scheduler, barrier = self.claim, self.scheduler, self.barrier
         # The first two conditions are `PendingWork.is_code_running`, inlined for speed because every step gets here.
+        # ``spreading`` means that the tasks of a `ctx.host` are still reacting to an outcome or a cancel.
         if scheduler.runnable or "spreading" in barrier.holds or claim.is_over or claim.phase is Phase.WARM:
             return
         if not self.cursor.is_caught_up:
@@ -531,9 +539,12 @@ class Attempt:
         position = cursor.next_position
         if position == CANCEL:
             self._deliver_cancel(live=False)
+        # A branch has made the recorded call, and waits for this outcome.
         elif position in scheduler.waits:
             cursor.advance()
             scheduler.resolve(scheduler.waits[position], self.history.recorded[position].completed)
+        # No branch waits for the record. That is a mismatch, unless a saga takes it or some code may still make the
+        # call.
         elif self.sagas is None or not self.sagas.replay_halt():
             with suppress(Unwind):  # A read of the store may fail, which ends the attempt.
                 if is_stuck_after_renumbering(cursor, scheduler, self.pending_work):
@@ -547,6 +558,7 @@ class Attempt:
 
     def _handle_new_cancel(self) -> None:
         """Deliver the cancel, unless the code is in a `finally` block that can still finish."""
+        # The shield is the cleanup that the cancel already waits for; None if the cancel is not held back.
         cancellation, shield = self.cancellation, self.barrier.shield
         if shield is not None:
             self._handle_held_back_cancel(shield)
@@ -569,6 +581,7 @@ class Attempt:
     def stop_steps(self, branches: Iterable[Branch]) -> None:
         """Stop the steps that these branches execute, ahead of the run's cancel or timeout."""
         step_by_ref = {step.ref: step for step in self.worker.running.of_run(self.claim.key)}
+        # Note in the journal that these steps were running, which is otherwise done only for long steps.
         self.worker.running.record_now(step_by_ref.values())
         for branch in branches:
             assert branch.step is not None
@@ -580,7 +593,9 @@ class Attempt:
         if live:
             running = self.worker.running
             running.record_now(running.of_run(self.claim.key) if self.scheduler.busy else ())
+            # Like any new outcome, the cancel makes earlier crashes irrelevant; see `crashes`.
             self.history.note_outcome(CANCEL)
+        # False means that hosted code has to run first. A later pump then tries again.
         if self.cancellation.deliver(live=live):
             if not live:
                 self.cursor.advance()
@@ -614,7 +629,8 @@ class Attempt:
         """Stop the attempt because its code and its journal disagree.
 
         If the difference is inside a saga whose recorded rollback can finish without the code, that rollback is
-        finished instead.
+        finished instead. That does not apply to a difference in an undo, or to one that this code may settle by
+        replacing the record.
         """
         branch = self.scheduler.current_branch()
         # `pump` may run in the task of the branch that suspended last. Such a branch has a wait, and is not the one
@@ -640,6 +656,7 @@ class Attempt:
         # A patch without a record may explain the difference, or a person could accept the edit. In both cases, the
         # worker first examines the run with replay checks.
         if self.cursor.declined_patches or (difference.edit and difference.accept):
+            # None: unwind the code, but send no command. The worker releases or stops the run after its checks.
             self.eviction.leave(None)
             self.worker.start_replay_check(self, difference)
         else:

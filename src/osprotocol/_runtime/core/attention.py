@@ -34,6 +34,7 @@ def untried_codes(claim: Claim, history: History, for_input: bool) -> set[str]:
     """
     worker, reader, tried = claim.owner, claim.owner.store.loop_reader, history.mismatched_codes
     live_workers = reader.rows("living_workers")
+    # This workflow's definition on each other worker that could execute the run.
     definitions = definitions_elsewhere(live_workers, worker.key, claim.state, reader.load, worker.clock.now())
     if for_input:
         return {definition.input_code for definition in definitions} - tried - {claim.workflow._input_code}
@@ -43,14 +44,15 @@ def untried_codes(claim: Claim, history: History, for_input: bool) -> set[str]:
 def stop_mismatched_run(
     write_buffer: WriteBuffer, eviction: Eviction, history: History, difference: Difference
 ) -> None:
-    """Stop a run whose code and journal disagree, before it has any further effect.
+    """Stop a run whose code and journal disagree, before it has any further effect, and unwind its code.
 
-    One transaction records the mismatch, and decides what happens to the run:
+    One transaction records the mismatch, and applies the first of these rules that fits:
 
+    - If the user's ``before_cancel`` is still deciding about a cancel, nothing is written.
     - A cancelled run that can have no cleanup ends as cancelled.
     - If another worker has an untried code version, the run is released to the other workers.
-    - If this code may replace the record (`Difference.may_replace`), or a person was already asked, the run is
-      released to all workers.
+    - If this code may replace the record (`Difference.may_replace`), or a person was already asked, the run is released
+      to all workers.
     - Otherwise, a person is asked.
     """
     claim = write_buffer.claim
@@ -81,6 +83,7 @@ def stop_mismatched_run(
 
         if state.cancel == "cancelling" and not has_cleanup:
             return transaction.apply(run_key, c.EndCancelled(claim.epoch))
+        # Old releases only: this block concerns workers that do not know the format `SAFE_RECOVERY`.
         if state.cancel == "cancelling":
             # An older worker whose code does not match either would end the run without its cleanup. So keep older
             # workers away, unless all remaining candidates have code that wrote this journal.
@@ -89,11 +92,13 @@ def stop_mismatched_run(
                 state = transaction.apply(run_key, c.RequireFormat(claim.epoch, SAFE_RECOVERY)).state
         other_codes = untried_elsewhere()  # A higher format may have ruled out some workers.
         if not other_codes and not difference.may_replace and not attention_for(state, "mismatch"):
+            # The request lists the versions that were tried, so that a worker with any other version can take the run.
             payload = encode({**difference.payload, tried_field(state.format): sorted(tried)})
             return open_attention_request(claim, difference.prompt, payload, transaction)
         return claim.hand_over(transaction, to_others=bool(other_codes))
 
     write_buffer.transact(record_mismatch)
+    # None: only unwind the code, because the transaction gives up the run.
     eviction.leave(None)
 
 
@@ -103,6 +108,7 @@ def _may_have_cleanup(claim: Claim, history: History) -> bool:
     A task has none. Nor has a run whose code never began, because no version could read its input.
     """
     # The code has executed if some claim before this one did not end in a mismatch, or in an earlier chapter.
+    # The count includes the current claim.
     earlier_claims = history.counts["run.claimed"] - 1
     has_executed = earlier_claims > history.counts[MISMATCHED] or claim.state.chapter > 1
     return not claim.workflow._is_task and (has_executed or bool(history.recorded))
@@ -112,5 +118,6 @@ def open_attention_request(claim: Claim, prompt: str, payload: str, transaction:
     """Open an attention request with a prompt and a JSON payload, and release the run in the same command."""
     request_key = transaction.next_request_key()
     digest = digest_of(payload.encode())
+    # None in place of a position makes the request one about the whole run.
     command = c.OpenRequest(claim.epoch, request_key, "attention", None, prompt, payload, digest, release=True)
     return transaction.apply(claim.key, command)

@@ -3,6 +3,9 @@
 An operation starts only when it is awaited. Code that forgets the `await` would continue as if a step had run or a
 request had been approved, and for a plain coroutine Python would only warn. So a `ContextOperation` remembers its name
 and line, and the attempt fails with `NotAwaitedError` if the operation never starts or is used in place of its result.
+
+The methods in `operations/context.py` create the operation, which registers itself in `Diagnostics.unawaited`
+(`diagnostics.py`). Awaiting or discarding the operation removes that entry. If neither happens, `__del__` reports it.
 """
 
 from __future__ import annotations
@@ -51,6 +54,7 @@ class ContextOperation(Coroutine[Any, Any, Any]):
             raise RuntimeError(f"{self!r} was already awaited or closed; call {self.call_name} again")
         attempt = self._attempt
         attempt.diagnostics.unawaited.pop(hash(self), None)
+        # None outside `ctx.host`. Comparing the claims below makes sure that the host belongs to this attempt.
         hosted = hosted_code.get()
         # A task inside `ctx.host` is not a branch, so the hosted code performs the operation in a new branch.
         if hosted is not None and hosted.claim is attempt.claim and attempt.scheduler.current_branch() is None:
@@ -59,11 +63,13 @@ class ContextOperation(Coroutine[Any, Any, Any]):
         if attempt.diagnostics.ignores_unwind:
             return Abandoned().__await__()
         try:
+            # This raises if the calling code may not start an operation, for example inside a step.
             branch = attempt.enter(self._call_site)
         except BaseException:
             discard(self._arguments)
             raise
-        # The user's code in a group receives one cancel if the group is stopped.
+        # A branch with `code` runs the user's coroutine in a gather, map or race. If that group is stopped,
+        # `cancellable` (`groups.py`) raises one cancel in the code. `cancelled_at` is set once that has happened.
         if branch.code is not None and not branch.cancelled_at:
             # Avoid the `call_name` property for speed, because the steps of every gather and map get here.
             name, _, _ = self._call_site
@@ -99,7 +105,10 @@ class ContextOperation(Coroutine[Any, Any, Any]):
         self.discard()
 
     def discard(self) -> None:
-        """Drop the operation without starting it, and without an error for the missing `await`."""
+        """Drop the operation without starting it, and without an error for the missing `await`.
+
+        The operations among its arguments, such as those of a gather, are dropped too.
+        """
         if self._body is not None:
             self._body = None
             self._attempt.diagnostics.unawaited.pop(hash(self), None)

@@ -1,13 +1,16 @@
 """The branches of a workflow's code, the groups that they form, and the futures that they wait on.
 
-A *branch* is one asyncio task of an attempt: the workflow's function, or one member of a *group* (a `ctx.gather`, a
-`ctx.map`, or a *race*, which is a `ctx.first`). Each branch numbers its own operations, so positions do not depend on
-the order in which branches run. *Hosted code* runs inside `ctx.host` and creates its own tasks. Those tasks are not
-branches, but each operation that they call gets a branch and a group of its own.
+A *branch* is one asyncio task of an attempt: the workflow's function (the *root*), or one member of a *group* (a
+`ctx.gather`, a `ctx.map`, or a *race*, which is a `ctx.first`). Each branch numbers its own operations, so positions do
+not depend on the order in which branches run. The tasks of the hosted code in a `ctx.host` are not branches, but each
+operation that they call gets a branch and a group of its own.
 
-A group is *stopped* when one of its branches fails or wins the race. The other branches then start nothing new, until
-each has received one `CancelledError` and may run its cleanup. This module holds that state, and `groups.py` has the
-rules. A branch that does not cause the stop goes through these stages:
+This module only holds state. `Attempt.spawn` creates branches, `scheduler.py` suspends and resumes them,
+`operations/fan_out/combinators.py` runs groups, and `groups.py` has the rules for stopping them.
+
+A group is *stopped* when one of its branches fails or wins the race. Each other branch then starts nothing new until it
+has received one `CancelledError`, *its cancel*, after which it may run its *cleanup*, such as a `finally` block. The
+cancel of the whole run is a different matter; see `cancellation.py`. Such a branch goes through these stages:
 
     stage                                   how to tell              may it start an operation?
     a sibling's failure awaits delivery     may_be_stopped           not yet
@@ -16,12 +19,7 @@ rules. A branch that does not cause the stop goes through these stages:
     it has received its cancel              cancelled_at, and        yes, as its cleanup; `is_stopped` is false
                                             is_cleaning_up
 
-Three more facts qualify a stop. `has_lost` says that the stopped group is a race. `handles_cancel` says that the code
-gets the cancel even if its running step returns. `may_clean_up` is false only in the replay of a release up to 0.2.0.
-The cancel of the whole run is a different matter; see `cancellation.py`.
-
-The module also has `stack_of`, which finds the frames of a branch, and `causes_of`, which finds the operations behind
-an error.
+To *withdraw* an operation is to end it because no code needs its outcome any more.
 """
 
 from __future__ import annotations
@@ -139,8 +137,8 @@ class BranchGroup:
             that a release up to 0.2.0 recorded.
         failure: the error that stopped the group, if one did.
         failing: the number of failures that are recorded, but not delivered to their branches yet.
-        winner: the index of the branch that won the race with a result; None if no branch has.
-        held_back: in a retry, the prefixes of the branches that wait to lose this race again.
+        winner: the index of the branch that won the race with a result; None if no branch has, or an error ended it.
+        held_back: in a retry, the prefixes of the branches that wait to lose this race again; see `concede_race`.
         lag: in a race, how many microseconds after it happened the last outcome was delivered; see `outcome_queue.py`.
         event: the number of the event that recorded that last outcome.
         has_code: the group has several branches, and at least one of them is more than a single operation.
@@ -263,7 +261,7 @@ class Branch:
 
     @property
     def position(self) -> str:
-        """The position of the branch's newest operation."""
+        """The position of the branch's newest operation. Unlike `next_position`, this allocates nothing."""
         return f"{self.prefix}{self.count}"
 
     def next_position(self) -> str:
@@ -272,7 +270,10 @@ class Branch:
         return f"{self.prefix}{self.count}"
 
     def move_to(self, position: str) -> None:
-        """Renumber the branch, so that its next operation gets `position`, which must end in ``.1``."""
+        """Renumber the branch, so that its next operation gets `position`, which must end in ``.1``.
+
+        `hosting/renumbering.py` uses this to give an edited call of hosted code the position of its record.
+        """
         self.prefix = position[:-1]  # For example, "3.2.1" has the prefix "3.2.".
         self.count = 0
 
@@ -284,6 +285,7 @@ class Branch:
         """Enter a `ctx.saga` block, whose operations are numbered from 1 under a `prefix` of their own."""
         self.outer_levels += (OuterLevel(self.prefix, self.count),)
         self.prefix, self.count = prefix, 0
+        # `last_wait` has an operation's number under the old prefix, which means nothing under the new one.
         self.last_wait = None
 
     def leave_block(self) -> None:
@@ -295,6 +297,7 @@ class Branch:
         self.prefix, self.count = self.outer_levels[-1]
         self.outer_levels = self.outer_levels[:-1]
         self.last_wait = None
+        # Move `cancelled_at` to the position of the block.
         if was_cancelled_inside:
             self.note_cancel()
 
@@ -342,7 +345,11 @@ class Branch:
         return self.operation in _SHIELDED_OPERATIONS and self.is_stopped and self.may_clean_up
 
     async def perform(self, operation: Coroutine[Any, Any, Any], *, is_shielded: bool) -> Any:
-        """Await an operation of the branch's code. With `is_shielded`, stopped groups do not affect the operation."""
+        """Await an operation of the branch's code. With `is_shielded`, stopped groups do not affect the operation.
+
+        If a group is stopped meanwhile, `note_stop` sets both flags anew. The caller, `cancellable` in `groups.py`,
+        reads `handles_cancel` afterward.
+        """
         self.handles_cancel = False
         self.is_shielded = is_shielded
         try:
@@ -420,8 +427,9 @@ class Branch:
     def concede_race(self) -> bool:
         """Note that the branch waits to lose a race, as it did before a retry, and return whether it may wait.
 
-        The branch concedes the innermost race that another branch can still win, and all races inside that one. If
-        there is no such race, it would wait forever, so nothing is noted and the result is False.
+        In a retry, a loser's reused outcome is available at once, so it would beat, for example, a sleep that starts
+        again. The branch therefore concedes the innermost race that another branch can still win, and all races inside
+        that one. If there is no such race, it would wait forever, so nothing is noted and the result is False.
         """
         # Collect the races around the branch, innermost first, each with the prefix of the competing branch.
         races, branch = [], self
@@ -438,7 +446,10 @@ class Branch:
         return False
 
     def is_working_in(self, race: BranchGroup) -> bool:
-        """Return whether the branch is in a race, and waits neither for an outcome nor for nested branches."""
+        """Return whether the branch is in this race and at work, as in a step, so that it may still produce an outcome.
+
+        A branch that waits for an outcome or for nested branches is not at work.
+        """
         if type(self.wait) is Join:
             return False
         awaits_outcome = self.wait is not None and self.wait.position is not None
@@ -558,6 +569,7 @@ def causes_of(error: BaseException, seen: set[int] | None = None) -> list[str]:
     related_positions: list[str] = []
     while current is not None and id(current) not in seen:
         seen.add(id(current))
+        # The runtime sets this attribute on the error that a failed operation raises in the code.
         position: str | None = getattr(current, "__osp_position__", None)
         related_positions += vars(current).get(RELATED_POSITIONS, ())
         if position is not None:

@@ -1,17 +1,20 @@
 """Delivers a run's cancel to its code, and makes new work wait for work that was stopped but has not ended.
 
-The code receives a cancel or a timeout at once, as it does in a replay. But a step's thread, a child run or an
-operation of `ctx.host` may take longer to end. Such work is a *straggler*, and the operations that follow it (its
-*successors*) wait before they start, so that a cleanup does not overlap the work that it cleans up.
+`Cancellation` has three sections:
 
-The exception is code that is already in a cleanup, such as a `finally` block. The cancel is then *held back* until that
-cleanup has ended; see `shield.py`. The `StartBarrier` knows which stage the cancel is in, and the `CleanupClock` keeps
-these waits from using up the time for the cleanup.
+1. The run's cancel. Once `RunState.cancel` is ``cancelling``, `update` holds the attempt. `Attempt.pump` then tries
+   `hold_back_for_cleanup`: if the code is already in a cleanup, such as a `finally` block, the cancel is *held back*
+   until that has ended (`shield.py`). Otherwise, or afterward, it calls `deliver`, which raises `CancelledError` in the
+   code.
+2. Stragglers. The code receives a cancel or a timeout at once, as it does in a replay. But a step's thread, a child run
+   or an operation of `ctx.host` may take longer to end. Operations add such work as a *straggler*. The operations that
+   follow it, its *successors*, wait in `Attempt.pass_boundary` (`predecessor_of`, `wait_for`), so that a cleanup does
+   not overlap the work that it cleans up.
+3. The clock. A cancelled run has a limited *period* for its cleanup. Waits that are not the cleanup's fault are
+   reported to the `CleanupClock` (`cleanup_clock.py`), which postpones the deadline.
 
-`Cancellation` has three sections. `Attempt.pump` drives the first: for a pending cancel, it tries
-`hold_back_for_cleanup`, and calls `deliver` if that fails or once the cleanup has ended. In the second, operations add
-their stragglers, and `Attempt.pass_boundary` waits for them with `predecessor_of` and `wait_for`. The third reports
-waits to the clock.
+A *stopped branch* is different from a cancelled run: a sibling in its gather or race has failed or won (`groups.py`).
+Instants are in microseconds, and `NOW` is the instant 0, which as the end of a wait means that the wait is over.
 """
 
 from __future__ import annotations
@@ -122,7 +125,7 @@ class Cancellation:
         self._barrier.hold("cancel", self._claim.state.cancel == "cancelling" and not self.is_delivered)
 
     def on_verdict_committed(self, operation: Operation) -> None:
-        """Continue after the write with the verdict of ``before_cancel`` was committed or rejected."""
+        """Continue after the worker's write of whether the user's ``before_cancel`` accepts the cancel has finished."""
         self._journal.eviction.set_verdict_pending("cancel", False)
         if operation.error is not None:
             self._claim.lose(operation.error)
@@ -140,6 +143,7 @@ class Cancellation:
         self._barrier.hold_back_cancel(shield)
         self.clock.begin_shield()
         self._restart_clock()
+        # The cleanup may be waiting to retry a step. Such delays do not count toward its period.
         for until in shield.retry_delays():
             self.clock.exclude_retry_delay(until)
         return True
@@ -169,6 +173,7 @@ class Cancellation:
         """
         if self.let_hosted_code_catch_up():
             return False
+        # If the cancel is about to interrupt a cleanup after all, keep the reason for the run's outcome.
         if self.unfinished_cleanup is None and (problem := interrupted_cleanup(self._scheduler)) is not None:
             self.unfinished_cleanup = c.UnfinishedCleanup(problem)
         if self._barrier.is_cancel_held_back:
@@ -178,10 +183,12 @@ class Cancellation:
         self.is_delivered = True
         self.update()
         if live:
+            # `record` raises `Unwind` if the attempt is over.
             with suppress(Unwind):
                 self._journal.record(c.Entry(CANCEL))
                 self._journal.eviction.activate()
         if any(branch.hosted for branch in self._scheduler.branches.values()):
+            # Deliver nothing for a few loop iterations, while the hosted tasks pass the cancel on to each other.
             self._barrier.let_hosted_tasks_settle()
         assert self._scheduler.root is not None
         self._scheduler.cancel_branch(self._scheduler.root)
@@ -189,6 +196,8 @@ class Cancellation:
 
     async def wait_for_stop(self, branch: Branch) -> NoReturn:
         """Suspend a branch whose step has ended on its stop signal, until the timeout or the cancel reaches it.
+
+        The *stop signal* asks a running step to end early. It can precede the delivery of the cancel or the timeout.
 
         Raises:
             BranchStopped: the branch's group is stopped while the run's cancel is held back.
@@ -201,15 +210,17 @@ class Cancellation:
         # The cancel or the timeout is normally imminent. Behind a cleanup or undos it may take long, and the attempt
         # must be able to become idle meanwhile.
         may_take_long = is_held_back or self._barrier.is_halted
+        # A busy wait keeps the run from being parked.
         await self._scheduler.wait_on(branch, StopWait(), is_busy=not may_take_long)
         raise AssertionError("only an exception ends this wait")
 
     def lets_others_clean_up(self) -> bool:
         """Return whether a branch or task that ends after the run's cancel lets the others finish their cleanups.
 
-        Releases up to 0.4.0 stopped the others, and a cancel that they recorded replays in that way. A True result
-        raises the run's format, which keeps their workers from the run. So call this only if the result makes a
-        difference.
+        A True result also raises the run's format, so call this only if the result makes a difference.
+
+        Old releases only: up to 0.4.0 the others were stopped, and a cancel that those releases recorded replays in
+        that way. The higher format keeps their workers from the run.
         """
         if not self.is_delivered or self._journal.history.cancel.format < STOPPED_WORK:
             return False
@@ -243,7 +254,10 @@ class Cancellation:
         ended.add_done_callback(self.threads.pop)
 
     def begin_cleanup(self, branch: Branch) -> None:
-        """Note that a stopped branch gets its cancel now, and let it call operations again."""
+        """Note that a stopped branch gets its cancel now, and let it call operations again.
+
+        A `Cleanup` marker in the journal tells a replay that the group's branches ran their cleanup.
+        """
         branch.note_cancel()
         # One marker is enough for a group. Its other branches record theirs in `Attempt.enter`, if they call another
         # operation.
@@ -257,6 +271,7 @@ class Cancellation:
         """
         if branch.may_clean_up:
             self.begin_cleanup(branch)
+        # Old releases only: the replay of a stop that a release up to 0.2.0 recorded, without a cleanup.
         elif self._journal.history.has_passed(next_position(branch.position)):
             return  # In an earlier pass, this await ended by itself and the branch continued.
         assert branch.task is not None
@@ -291,7 +306,8 @@ class Cancellation:
             timer = self._scheduler.loop.call_later(period_us / US_PER_S, self._give_up, straggler)
             ended.add_done_callback(lambda _: timer.cancel())
         self.stragglers[straggler] = None
-        # Only this process can detect the end of the thread, so the run must not be parked meanwhile.
+        # Only this process can detect the end of the thread, so it counts as busy work, which keeps the run from being
+        # parked. It produces no outcome. `track_work` returns the function that ends the count.
         straggler.on_end = self._scheduler.track_work(is_busy=True, for_outcome=False)
         ended.add_done_callback(lambda _: self.remove(straggler))
         if straggler.keeps_slot:
@@ -304,8 +320,10 @@ class Cancellation:
         """
         state = self._claim.state
         unfinished_children = state.children_moving + state.children_waiting
+        # `answered` has the positions of the child runs whose end has been reported.
         if not unfinished_children or position in self._journal.history.answered:
             return
+        # A replay counts from the recorded delivery of the cancel, so that each pass waits until the same instant.
         since = self._journal.history.cancel.at or self._claim.owner.clock.now()
         straggler = Straggler(position, f"child run {name}", since + self.clock.period_us)
         straggler.read_until = partial(self._end_of_wait_for, run_id, since)
@@ -351,7 +369,7 @@ class Cancellation:
         """Return a straggler that a branch's current operation has to wait for; None if there is none.
 
         An operation does not wait for stragglers in parallel branches. Nor does it wait for itself, except for a thread
-        that is left over from an earlier try.
+        that is left over from an earlier try. So a straggler at ``2.1.1`` delays ``2.1.2`` and ``3``, but not ``2.2.1``.
         """
         if branch.rolls_back:
             return None  # A rollback has its own wait for the work of its block, and never gives up by itself.
@@ -374,6 +392,8 @@ class Cancellation:
         straggler.waits.append(wait)
         if until is not None:
             next_event = self._claim.last_seen_event + 1  # Only breaks ties with outcomes at the same instant.
+            # The timer resolves the wait at `until`, unless `remove` does so earlier. Later pauses of the run postpone
+            # it.
             outcome_queue.add_timer(until, self._claim.state.paused_us, next_event, branch, wait)
             if self.is_cleaning_up and until > self._awaited_until:
                 self._awaited_until = max(other.until or NOW for other in self.stragglers)
@@ -412,6 +432,7 @@ class Cancellation:
         self._journal.write_buffer.require_format(STABLE_REPLAY)
         self._journal.write_buffer.send(c.RecordTimeout(self._claim.epoch))
         straggler_positions = {straggler.position for straggler in self.stragglers}
+        # Make a straggler of each executing thread that is not one yet.
         for ended, (name, position) in self.threads.items():
             if position not in straggler_positions:
                 self.add_thread(position, name, ended)
@@ -423,6 +444,7 @@ class Cancellation:
 
     def _restart_clock(self) -> None:
         """Restart the cleanup clock, so that its period begins when the wait for the current stragglers ends."""
+        # The name of a step whose thread is awaited without a time limit. While there is one, the clock stands still.
         abandoned_step = next((straggler.description for straggler in self.stragglers if straggler.keeps_slot), None)
         until = max((straggler.until or NOW for straggler in self.stragglers), default=NOW)
         self.clock.restart(until, abandoned_step)
@@ -466,6 +488,7 @@ class Cancellation:
         """
         queued_branches = self._scheduler.queued_for_limits
         if queued_branches and self.is_cleaning_up:
+            # A branch that the barrier does not block belongs to the cleanup.
             is_cleanup_queued = not all(map(self._barrier.is_blocked, queued_branches))
             if is_cleanup_queued and not self.clock.is_stopped:
                 self.clock.stop()

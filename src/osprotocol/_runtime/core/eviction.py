@@ -12,7 +12,9 @@ keeps it as a warm copy. An attempt can also *leave*, which gives up the run and
     leave            the caller has its own last command    as that command says         is unwound
     fence            the claim is lost                      no, it writes nothing        is unwound
 
-To *unwind* the code is to raise `Unwind` in each of its branches. `activate` ends the lingering.
+To *unwind* the code is to raise `Unwind` in each of its branches. `activate` ends the lingering. An attempt is *idle*
+if unwinding it would lose no work (`PendingWork.is_idle`). A *hold* is a reason why nothing new may start, and
+`StartBarrier.is_paused` is true under any long one, such as a pause or a shutdown.
 """
 
 from __future__ import annotations
@@ -80,11 +82,12 @@ class Eviction:
     # ------------------------------------------------------------------ staying
 
     def linger_or_park(self) -> None:
-        """Let the attempt linger, or park its run. Call this when no branch can run and nothing can be delivered.
+        """Let the attempt linger, or park its run. `Attempt.pump` gets here when nothing can run or be delivered.
 
-        The run then waits for a person, a timer or another run.
+        The run then waits for a person, a timer or another run. Nothing happens if something is about to resume it.
         """
         claim, barrier = self._claim, self._barrier
+        # When the code's next timer ends, or None. Ready work is what continues as soon as nothing holds the attempt.
         wake_at = self.pending_work.wake_at
         has_ready_work = self.pending_work.has_ready_work
         state, owner = claim.state, claim.owner
@@ -100,7 +103,8 @@ class Eviction:
             self.park_now()
         elif may_linger or self._must_stay_for_cleanup():
             waits_for_others = self.scheduler.awaited_requests or state.open_requests or state.children_waiting
-            # Report the wait to the store now, so that the run's status shows it while the attempt lingers.
+            # Report the wait to the store now, so that the run's status shows it while the attempt lingers. Without
+            # `release`, this command keeps the claim.
             if claim.phase is Phase.EXECUTING and (waits_for_others or state.pause_at is not None):
                 claim.move("yield")
                 self._write_buffer.send(c.Yield(claim.epoch, claim.last_seen_event, wake_at, runnable=has_ready_work))
@@ -108,8 +112,8 @@ class Eviction:
             if self._linger_timer is None:
                 self._linger_timer = owner.loop.call_later(owner.linger_s, self.park, context=Context())
                 owner.on_attempt_idle(claim)
-        # Do not park a cleanup whose request is about to be rejected. The run would be claimed again at once, and
-        # parked again, forever.
+        # Without a linger time, park at once. The exception is a cleanup with a read or commit in flight, because its
+        # request may be about to be rejected. The run would be claimed again at once, and parked again, forever.
         elif state.cancel != "cancelling" or not self.scheduler.pending_lookups:
             self.park()
 
@@ -170,14 +174,17 @@ class Eviction:
         if self._must_stay_for_cleanup():
             return
         self._stop_lingering()
+        # The cursor is over once the replay has delivered all recorded outcomes.
         if claim.is_over or claim.phase is Phase.WARM or not self.pending_work.is_idle or not self._cursor.is_over:
             return
         self._warn_of_timers()
         must_unwind = "shutdown" in self._barrier.holds or self.pending_work.may_resume_by_itself
+        # `keep_warm` asks the worker to keep the attempt in memory, and returns whether it does.
         if must_unwind or self.is_ending or not claim.owner.keep_warm(claim):
             self.park_now()
             return
         claim.move("park")
+        # `_warn_of_timers` has inspected these branches, and need not do so again until they have run.
         scheduler.suspended_code_by_branch.clear()
         self._send_last(self._release_command())
         self._stop_timers()
@@ -207,6 +214,8 @@ class Eviction:
         """Return the command that releases the run, and says when it must be claimed again."""
         claim, pending_work = self._claim, self.pending_work
         can_continue = pending_work.can_continue
+        # The third field is when to wake the run, which is not needed if it is `runnable` and so claimable at once.
+        # `retrying` is the last failure of a step that is retrying, for the run's status.
         return c.Yield(
             claim.epoch,
             claim.last_seen_event,
@@ -236,12 +245,14 @@ class Eviction:
         claim, scheduler = self._claim, self.scheduler
         if claim.is_over:
             return
+        # `busy` counts the executing steps, among other work.
         if scheduler.busy:
             # Kill the step processes first, because the command lets another worker execute the same steps again.
             claim.owner.kill_steps(scheduler.branches)
         if trigger == "leave":
             if scheduler.busy:
                 claim.owner.store_last_checkpoints(claim)
+            # Record which at-most-once steps had not begun after all, so that the next pass need not ask a person.
             self._write_buffer.withdraw_starts(scheduler.branches.values())
         if command is not None:
             self._send_last(command, done)
@@ -258,4 +269,5 @@ class Eviction:
     def _stop_timers(self) -> None:
         self._stop_lingering()
         if self.pending_work.upcoming is not None:
+            # Cancel the alarm of the `OutcomeQueue`. Its timers stay queued, for a warm attempt that continues.
             self.pending_work.upcoming.close()

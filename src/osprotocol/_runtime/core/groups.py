@@ -1,16 +1,23 @@
 """Stops the other branches of a gather, a map or a race, after one branch has failed or won.
 
-`stop_group` ends the waits of those branches at once, but lets their running steps finish. `cancellable` wraps each
-operation of a branch's code, and turns the stop into exactly one `CancelledError`, after which the code may run its
-cleanup. An operation that is already part of a cleanup, such as a step in a `finally` block, is *shielded* and
-continues.
+1. The group (`operations/fan_out/combinators.py`) calls `stop_group`. That raises the internal `BranchStopped` in the
+   branches that wait, but lets running steps finish.
+2. `cancellable` wraps each operation of a branch's code. It turns the stop into exactly one `CancelledError`, after
+   which the code may run its cleanup.
 
-The code's frames show which blocks it is in (`_introspection/cleanup.py`). `branches.py` has a table of the stages of a
-stopped branch.
+What happens to a step depends on the blocks around its call, which the code's frames show
+(`_introspection/cleanup.py`):
 
-A replay has to stop each branch as its first pass did, and earlier releases had other rules. The last section of this
-file has those. A change of the rules needs the same: a new format (`_lifecycle/formats.py`), and the old rule for old
-records.
+    the running step is in                          flag of `Branch`    the code receives
+    a cleanup, such as a `finally` block            is_shielded         the outcome
+    a `try` block that has a `finally` block        is_shielded         the outcome
+    another block that reacts to a cancel           handles_cancel      the cancel, once the step has ended
+    none of these                                   neither             the outcome
+
+Code that receives the outcome is cancelled at its next operation that is not shielded.
+
+A replay has to stop each branch as its first pass did, so the last section keeps the rules of earlier releases. A
+change of the rules needs the same: a new format (`_lifecycle/formats.py`), and the old rule for old records.
 """
 
 from __future__ import annotations
@@ -42,8 +49,10 @@ def stop_group(attempt: Attempt, group: BranchGroup, only: Branch | None = None)
         only: the group's only branch, if that branch has spawned no others. It saves a search of all branches.
     """
     group.note_stop(cleans_up=_cleans_up(attempt, group))
+    # This visits all branches of the attempt, to reach nested groups. `is_stopped` selects those that are affected.
     branches: Iterable[Branch] = list(attempt.scheduler.branches.values()) if only is None else (only,)
     for branch in branches:
+        # This sets the two flags of the table above. A shielded branch no longer counts as stopped.
         branch.note_stop(partial(_stop_effect_for, attempt))
         if attempt.sagas is not None and branch.is_stopped:
             _keep_step_through_crash(attempt, branch)
@@ -59,6 +68,7 @@ def _stop_effect_from_frames(branch: Branch, *, by_spelling: bool) -> StopEffect
 
     `by_spelling` judges `except` clauses as releases up to 0.5.0 did; see `_stop_effect_for`.
     """
+    # `may_be_shielded` below is true only if the current operation is a `ctx.step` or a `ctx.start`.
     frames = list(frames_of(branch.code))
     # In a `try` block that has a `finally` block, a step that was already called returns its result, as it did in
     # earlier releases.
@@ -74,6 +84,7 @@ def _end_wait(attempt: Attempt, branch: Branch) -> None:
     race.
     """
     wait, position = branch.wait, branch.position
+    # The branch waits in `ctx.host`, or else perhaps for something that is no operation of `ctx` (a foreign await).
     if branch.hosted is not None:
         branch.hosted.stop()
     elif branch.is_in_foreign_await:
@@ -100,6 +111,7 @@ def _keep_step_through_crash(attempt: Attempt, branch: Branch) -> None:
         attempt.journal.mark(branch.position, FinishingStep())
     elif branch.operation == "ctx.step" and attempt.history.markers.has(branch.position, FinishingStep()):
         recorded = attempt.history.recorded.get(branch.position)
+        # A tentative record is of a step that waits for its next try, or was postponed, so nothing was executing.
         has_ended = recorded is not None and (recorded.completed is not None or recorded.is_tentative)
         if not has_ended:
             branch.let_step_finish()
@@ -134,6 +146,7 @@ async def cancellable(attempt: Attempt, branch: Branch, name: str, operation: Co
     try:
         value = await branch.perform(operation, is_shielded=branch.may_be_shielded and _may_begin(attempt, branch))
     except BranchStopped:  # The stop has interrupted the operation, or kept it from beginning.
+        # Old releases only: up to 0.2.0, a stopped branch ended without a cancel.
         if not branch.may_clean_up:
             raise
     except (Exception, asyncio.CancelledError) as error:
@@ -143,6 +156,7 @@ async def cancellable(attempt: Attempt, branch: Branch, name: str, operation: Co
         raise asyncio.CancelledError(BRANCH_STOPPED_MESSAGE) from error
     else:
         if not branch.handles_cancel:
+            # A parallel branch has already called `ctx.continue_with`. The first test is only a shortcut.
             if attempt.cursor.continue_positions and attempt.cursor.is_beside_continue(branch.position):
                 _warn_of_result_after_continue(attempt, name)
             return value
@@ -187,8 +201,8 @@ def _cleans_up(attempt: Attempt, group: BranchGroup) -> bool:
 def _replays_rest_of_try_block(attempt: Attempt, branch: Branch) -> bool:
     """Return whether a stopped branch begins a further step of a `try` block that has a `finally` block.
 
-    Today it does not. Releases up to 0.4.0 did, so the steps that they recorded are replayed. A False result raises the
-    run's format, which keeps their workers from the run.
+    Today it does not. Releases up to 0.4.0 did, so the steps that they recorded are replayed. Before returning False,
+    this raises the run's format, which keeps their workers from the run.
     """
     has_begun = next_position(branch.position) in attempt.history.recorded
     if not has_begun:

@@ -5,7 +5,8 @@ later outcome first, and that outcome stopped the branch, the replay would miss 
 that had completed.
 
 So `HostEnds` infers the end from the journal: hosted code had ended before the operation that follows it began.
-`Attempt` makes two checks before it replays each outcome:
+`hosting/hosted.py` reports when the code begins (`add`) and ends (`remove`). `Attempt.pump` makes two checks before it
+replays each outcome:
 
 1. `HostEnds.is_any_late`: the journal proves that some hosted code had ended before this outcome. The replay waits for
    as long as that code can continue.
@@ -73,6 +74,7 @@ class HostEnds:
         self._bounds_by_host: dict[HostedCode, _Bounds] = {}
         # The running hosted code that no group stopped in an earlier pass, with the number of its last event.
         self._last_event_by_unstopped: dict[HostedCode, int] = {}
+        # Each record extends its own span, and the spans of all groups around it.
         self._span_by_operation: dict[_OperationKey, _EventSpan] = {}
         for position, record in cursor.history.recorded.items():
             first, last = record.start_record.number, record.last.number
@@ -128,6 +130,7 @@ class HostEnds:
             return False
         if all(last_event >= expected.last.number for last_event in self._last_event_by_unstopped.values()):
             return False  # All such code still has outcomes to receive.
+        # `catches_up` holds the attempt for those iterations, and returns True only once after each outcome.
         return any(hosted.catches_up() for hosted in (*self._last_event_by_unstopped, *self._bounds_by_host))
 
     @property
@@ -142,6 +145,7 @@ class HostEnds:
         """Return whether the hosted code with these bounds had ended before the next record to be replayed."""
         last_own, following = bounds.last_own, bounds.following
         if self._cursor.next_position == CANCEL:
+            # A cancel has no record with a position, so compare with the number of its event.
             return max(last_own, following.first) < self._cursor.history.cancel.event_number
         expected = self._cursor.expected
         if expected is None:
@@ -151,7 +155,10 @@ class HostEnds:
 
 
 def _levels_of(position: str) -> Iterator[_OperationKey]:
-    """Yield the operation at a position, and then each group around it, innermost first."""
+    """Yield the operation at a position, and then each group around it, innermost first.
+
+    For ``3.2.4``, that is ``("3.2", 4)`` and ``("", 3)``.
+    """
     for level in (position, *groups_around(position)):
         branch, _, number = level.rpartition(".")
         yield _OperationKey(branch, int(number))

@@ -5,8 +5,9 @@ The worker loads the stored events into the `History` before the code starts, an
 new one (`Journal.record_outcome`, `Journal.deliver`). New outcomes reach the code in the order of their records,
 because a replay will deliver them in that order.
 
-A record is not durable when it is appended. `write_buffer.py` explains *commit numbers*, *critical* records, and what
-it means that the code has *seen* a record.
+A record is not durable when it is appended, but only queued in the `WriteBuffer` (`write_buffer.py`) under a *commit
+number*. An effect, such as a step, waits until the records are durable that are *critical* and that the code has
+*seen*, meaning that it may have acted on them.
 
 This module also stops a run, and asks a person, if its journal is damaged or has grown too long.
 """
@@ -83,6 +84,7 @@ class Journal:
         reader.read(events)
         self.last_event = events[-1]
         self._paused_us = self.claim.state.paused_us
+        # Timers are set only after loading, so they will account for this pause time and this skip; see `apply`.
         self._delays_skipped = self.history.timer_shifts.skip_event
 
     def keep_unread(self, events: Iterable[Event]) -> None:
@@ -100,7 +102,9 @@ class Journal:
             Whether the timers have to be recalculated, because a pause has ended or retry delays were skipped.
         """
         history = self.history
+        # `changes` has the whole commit by run key. The handlers get all of it, for example to see a child run's state.
         state, events = changes[self.claim.key]
+        # After loading, the worker passes the kept events to this method, so they are no longer unread.
         self.unread_events = ()
         history.counts.add(events)
         for event in events:
@@ -175,6 +179,7 @@ class Journal:
             Whether the outcome was consumed. If not, the caller has to wait for it with `Scheduler.wait_for_outcome`.
         """
         cursor, scheduler = self.cursor, self._scheduler
+        # The calling branch is the 1. ``spreading`` means that the tasks of a `ctx.host` are still running.
         if scheduler.runnable != 1 or scheduler.deliveries or "spreading" in self._barrier.holds:
             return False
         if cursor.next_position != position or cursor.awaits_hosts:  # For the latter, see `host_ends.py`.
@@ -215,7 +220,7 @@ class Journal:
         """Record the outcome of a branch's operation, and return when it is that outcome's turn to be delivered."""
         scheduler, barrier = self._scheduler, self._barrier
         # The branch may continue at once if it is the only one running, no earlier outcome is queued, and no hold
-        # objects.
+        # objects. A stopping worker or a paused queue `lets_finish` a run that needs no further step.
         is_next = scheduler.runnable == 1 and not scheduler.deliveries and (not barrier.holds or barrier.lets_finish)
         commit_number = self.record(entry, is_seen=is_next)
         self.has_new_outcome = True
@@ -223,8 +228,10 @@ class Journal:
             self.history.note_outcome(entry.position)
         if not is_next:
             wait = Wait()
+            # `Attempt.pump` resolves the wait in its turn. It needs no value, because the caller has the outcome.
             scheduler.queue(wait, None)
             assert entry.position is not None
+            # While a failure waits for its turn, the siblings that it will stop start nothing new.
             with branch.undelivered_failure(entry.type == "step.failed"):
                 await scheduler.wait_for_outcome(branch, entry.position, wait)
             self.write_buffer.mark_seen(commit_number)
@@ -257,7 +264,7 @@ class Journal:
             return
         # A marker is stored as an event of the same type as a call of `ctx.patched`.
         self.history.note_patch(position, marker.name, value)
-        # Workers of releases up to 0.2.0 know no markers.
+        # Workers of releases up to 0.2.0 know no markers, so this format keeps them from the run.
         self.write_buffer.require_format(STABLE_REPLAY)
         self.record(c.Entry(PATCH, position, marker.name, value=value), critical=critical)
 
@@ -268,7 +275,9 @@ class Journal:
         pass has already made such a write.
         """
         self.write_buffer.defer(key, write)
-        # Write at once if the code has got beyond the journal, or if this is the run's first pass.
+        # Write at once if the code has got beyond the journal, or if this is the run's first pass. Otherwise, if all
+        # outcomes are replayed, try once the code is suspended. In any other case, the attempt's next write triggers
+        # this one.
         if self.has_new_outcome or not (self.history.recorded or self.history.counts["run.claimed"] > 1):
             self.write_buffer.write_deferred()
         elif self.cursor.is_over:

@@ -1,16 +1,20 @@
 """Orders the outcomes that an attempt waits for by when they happened: timers, answers and the ends of child runs.
 
 An outcome enters the journal when it is next by its stored time, and not when a worker notices it. So a worker that
-claims the run late delivers the same order as one that held it all along. `Attempt.pump` calls
-`OutcomeQueue.deliver_next` whenever all branches are suspended.
+claims the run late delivers the same order as one that held it all along.
 
-The order matters most in a *race* (`ctx.first`), where it picks the winner. The *lag* of a race is how long after it
-happened the last outcome was delivered, and it must not count against that outcome's branch. For example, an answer
-arrives at 10:00, a competing timer ends at 10:05, and a worker claims the run at 11:00. The lag is one hour, so a
-one-minute step after the answer counts as ending at 10:01, and still beats the timer.
+1. An operation calls `add_timer`, or `add` once its answer or the end of its child run has arrived.
+2. Whenever all branches are suspended, `Attempt.pump` calls `deliver_next`. That records the earliest outcomes, and
+   passes them to the `Scheduler`, which resumes their branches.
+3. If only future timers are left, an *alarm* calls `pump` when the first ends.
 
-Three methods implement that. `_note_lag` measures the lag at each delivery. `await_turn` dates the end of a step back
-by the lag. `_wait_for_lag_first` keeps the timer of the example back until 11:05, while the step could still beat it.
+The order matters most in a *race* (`ctx.first`), where it picks the winner. There, a branch whose step has ended also
+queues up, and records its own outcome when its *turn* comes (`await_turn`).
+
+The *lag* of a race is how long after it happened the last outcome was delivered, and it must not count against that
+outcome's branch. For example, an answer arrives at 10:00, a competing timer ends at 10:05, and a worker claims the run
+at 11:00. `_note_lag` measures one hour. `await_turn` therefore dates a one-minute step after the answer back to 10:01,
+and `_wait_for_lag_first` keeps the timer back until 11:05, so the step still wins.
 """
 
 from __future__ import annotations
@@ -89,6 +93,7 @@ class OutcomeQueue:
     def __init__(self, journal: Journal, barrier: StartBarrier) -> None:
         self._journal, self._barrier, self._scheduler = journal, barrier, barrier.scheduler
         self._claim, self._clock = journal.claim, journal.claim.owner.clock
+        # From now on, a run that is parked is woken for the timers of this queue.
         journal.eviction.pending_work.watch(self)
         self._numbers = itertools.count()
         # Two heaps: the timers, and all other outcomes.
@@ -147,7 +152,9 @@ class OutcomeQueue:
     def _shifted(self, timer: _Queued) -> _Queued:
         """Return a timer with its end adjusted for pauses and skipped delays, and store that end in its wait."""
         shifts, until, paused_us = self._journal.history.timer_shifts, timer.until, timer.paused_us
-        # Add all pauses since the timer was set, and then take back those that came too late.
+        # Add all pauses since the timer was set, and then take back those that came too late. For example, a timer ends
+        # at 10:05, and the run is paused from 10:10 to 10:30. The sum is 10:25, which is taken back to 10:05. A pause
+        # from 10:00 to 10:20 would leave it at 10:25.
         ends_at = until + self._claim.state.paused_us - paused_us
         for paused_at, resumed_at in reversed(shifts.pauses):
             if ends_at <= resumed_at:  # The timer was already due before this pause, so the pause does not postpone it.
@@ -173,12 +180,13 @@ class OutcomeQueue:
     async def await_turn(self, branch: Branch, race: BranchGroup, outcome: c.Entry) -> None:
         """Suspend a branch whose step has ended in a race, until all earlier outcomes are in the journal.
 
-        If the wait is interrupted, the step's `outcome` is added to the journal as a late outcome.
+        If the wait is interrupted, the step's `outcome` is stored as a *late result*, a note that only a retry may use.
         """
         # Nothing can precede the step if no answer is awaited, no read is in flight and nothing is due.
         if not (self._scheduler.answer_handlers or self._scheduler.pending_lookups or self._next_due()):
             return
-        # In a race that lags, the step counts as having ended earlier by that lag.
+        # In a race that lags, the step counts as having ended earlier by that lag. The event number only breaks ties:
+        # it is that of the race's last outcome, or else newer than all known events.
         event = race.event if race.lag else self._claim.last_seen_event + 1
         try:
             await self._wait_for_turn(Moment(self._clock.now() - race.lag, event), branch)
@@ -197,6 +205,7 @@ class OutcomeQueue:
     async def _wait_for_turn(self, moment: Moment, branch: Branch) -> None:
         """Suspend a branch until everything that happened before a moment has been delivered."""
         wait = Wait()
+        # A turn has no record to append and no value. Its wait is busy, which keeps the run from being parked.
         self.add(moment, branch, wait, None, None)
         self._turn_waits.add(wait)
         try:
@@ -297,13 +306,13 @@ class OutcomeQueue:
         branch.note_wait(ended_at)
 
     def _check_store_first(self, queued: _Queued) -> bool:
-        """Start a check of the store if it may have an earlier outcome that is unknown here, and return whether it may.
+        """Return whether an outcome has to wait because the store may have an earlier one, and if so, start a check.
 
-        Another process may have answered a request, or a request may have expired. To find out, this method sends a
-        command, whose commit applies the expiries and returns the run's newest state. The attempt is pumped again after
-        that commit.
+        Another process may have answered a request, or a request may have expired. The check is a command whose commit
+        applies the expiries and returns the run's newest state. The attempt is pumped again after that commit.
         """
         happened_at = queued.moment.at
+        # Without `answer_handlers`, no branch waits for a request or a child run.
         if happened_at <= self._checked_at or not self._scheduler.answer_handlers:
             return False
         expiries = (request.expires_at for request in self._claim.state.requests if request.is_open)
@@ -320,6 +329,8 @@ class OutcomeQueue:
                 self._claim.lose(operation.error)
             self._scheduler.pump()
 
+        # `ends_cleanup=False` keeps the command from also cutting off a cleanup that is out of time. Until its commit,
+        # the run is not parked (`is_busy`) and `deliver_next` delivers nothing (`for_outcome`).
         self._journal.write_buffer.send(
             c.TimerDue(ends_cleanup=False), self._scheduler.track_work(on_checked, is_busy=True, for_outcome=True)
         )
@@ -337,6 +348,7 @@ class OutcomeQueue:
             return False
         if self._turn_waits:
             return False  # A step has finished and is in the queue, behind this outcome.
+        # A child run that has lost an inner race is still ending, and its branch continues afterward.
         has_ending_child = any(
             its_race is race and not wait.done() for wait, its_race in self._race_by_withdrawn_wait.items()
         )
@@ -345,6 +357,7 @@ class OutcomeQueue:
         )
         if not may_be_beaten:
             return False
+        # One microsecond later, so that the test of `until` above lets the outcome pass.
         self._set_alarm(until + 1)
         return True
 

@@ -19,7 +19,10 @@ that makes a property true (for `is_idle` and `has_seen_outcomes`, false):
     has_work_besides_slots   x               x        x                 any awaited outcome; hosted code
     may_call_unprompted                      x                          hosted code that may continue
 
-`Attempt.pump` and `Attempt.begin_step` read the counts directly, because every step passes through them.
+`Eviction` uses these conditions to park a run, and `Attempt` to decide when it is idle. `Attempt.pump` and
+`Attempt.begin_step` read the counts directly, because every step passes through them. In the `Scheduler`, the columns
+are `runnable`, `busy`, `foreign`, `pending_lookups` and `deliveries`. A *queued* outcome is already in the journal,
+whereas an *arrived* outcome is still in the `OutcomeQueue`, unrecorded.
 """
 
 from __future__ import annotations
@@ -156,8 +159,9 @@ class PendingWork:
     def has_work_besides_slots(self) -> bool:
         """Whether an attempt whose steps wait for this worker's slots is doing or awaiting anything else.
 
-        Only a run that has no other work is moved to another worker. The waits for slots count as `busy`, so that count
-        is ignored here, and the caller has to compare it with the number of those waits.
+        A *slot* here is a free thread or process. `_engine/worker/capacity.py` moves a run to another worker only if it
+        has no other work. The waits for slots count as `busy`, so that count is ignored here, and the caller has to
+        compare it with the number of those waits.
         """
         scheduler = self._scheduler
         if scheduler.runnable or scheduler.pending_lookups or scheduler.waits:
