@@ -139,7 +139,7 @@ def _copy_chain(error: BaseException, seen: set[int]) -> BaseException:
 
 
 def _redacted(text: str) -> str:
-    """Return a text with its secrets removed."""
+    """Return a text with its tokens masked, and also the values after ``password=`` and the like."""
     return redact_text(text, fully=True)
 
 

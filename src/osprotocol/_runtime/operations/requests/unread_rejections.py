@@ -170,8 +170,7 @@ async def settle_unread_rejections(attempt: Attempt, branch: Branch, effect: str
         await attempt.pass_boundary(branch, durable=True)
         undecided = _undecided(attempt, unread)
         if undecided and attempt.barrier.is_cancel_held_back:
-            # The run is cancelling. Not even a `finally` block may make this call, so wait for the cancel.
-            # This wait has no outcome. It ends with the exception that stops the branch.
+            # Only the run's cancel or timeout ends this wait.
             await attempt.scheduler.wait_on(branch, StopWait())
         elif undecided:
             _ask_operator(attempt, undecided, effect)

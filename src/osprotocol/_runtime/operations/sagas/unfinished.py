@@ -107,7 +107,7 @@ class UnfinishedWork:
         return [child for child in children if child.position.startswith(block.body_prefix)]
 
     def _read_children(self) -> None:
-        """Fill `_children_by_group` from the store."""
+        """Fill `_children_by_group` from the query ``children``, which returns only unfinished child runs."""
         reader = self._attempt.worker.store.loop_reader
         self._children_by_group = {}
         for (child_key,) in reader.rows("children", (self._attempt.claim.key,)):

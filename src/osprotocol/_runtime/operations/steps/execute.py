@@ -384,7 +384,9 @@ async def _fail(
 
 
 async def _end_cancelled(call: StepCall, outcome: c.Entry) -> NoReturn:
-    """Deliver the run's cancel to a step's caller. The step's outcome is only noted in the journal, as a late one.
+    """Raise the run's cancel in a step's caller, and journal the step's outcome as *late*.
+
+    Only a retry of the run can use a late outcome.
 
     Raises:
         CancelledError: always.

@@ -189,6 +189,7 @@ async def _ask_if_same_call(call: StepCall, request: AttentionRequest) -> Event 
 
 
 def _request(call: StepCall, prompt: str, payload: dict[str, Any]) -> OutcomeRequest:
+    """Return the request in which a person has the step executed, gives its result, or accepts a record."""
     return OutcomeRequest(call.attempt, call.branch, call.position, prompt, payload, call.definition.result)
 
 

@@ -44,11 +44,16 @@ class _ReplayedChanges(NamedTuple):
 
 
 class SharingCodec(StepCodec[Any]):
-    """The codec of one call of a step. The step's function must run inside `run_try`, and the call inside `run_call`.
+    """The codec of one call of a step.
 
-    Within `run_call`, an executed step goes through `run_try` and then `dump`, which adds `changes` to the result. For
-    a replayed step, `load` queues the recorded changes with `replay`, and `run_call` applies them before it returns.
-    For a failure, `failures.py` calls `changes` and `replay` itself.
+    `_runtime/adapters.py` wraps the call in `run_call`, and the step's function in `run_try`. Within `run_call`, an
+    executed step goes through `run_try` and then `dump`, which adds `changes` to the result. For a replayed step,
+    `load` queues the recorded changes with `replay`, and `run_call` applies them before it returns. For a failure,
+    `failures.py` calls `changes` and `replay` itself.
+
+    All concurrent calls that get the same object share its `SharedState`, and keep their order in two of its
+    attributes: `undelivered` has the `_delivered` event of each executed step whose result the code has not received
+    yet, and `pending_replays` has the replayed changes that are not applied yet, in journal order.
 
     Args:
         attempt: the attempt whose code makes the call.
@@ -97,7 +102,8 @@ class SharingCodec(StepCodec[Any]):
         """
         hosted, states = hosting.get(), self._state_by_name.values()
         # Alternate between waiting for the earlier outcomes and settling, until settling brings no further outcome.
-        # `hosted` is None outside a `ctx.host`, and an object `is_contended` if other steps use it too.
+        # `hosted` is None outside a `ctx.host`. An object `is_contended` if steps have used it concurrently, and it has
+        # changes to record.
         is_settled = False
         while hosted is not None and any(state.is_contended for state in states):
             earlier_deliveries = [
