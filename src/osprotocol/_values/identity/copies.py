@@ -139,7 +139,6 @@ class Copier:
             return list(map(copy_by_address.__getitem__, addresses))
         # Make shallow copies and remember them first, because their parts may refer to them. Then copy the parts,
         # except in sets, whose members are shared.
-        # x
         clones = list(map(cls.copy, values)) if kind != "record" else _shallow_records(cls, values)  # type: ignore[attr-defined]
         copy_by_address.update(zip(addresses, clones, strict=True))
         self._originals += values
