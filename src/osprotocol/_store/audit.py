@@ -109,7 +109,7 @@ def audit_record_of(
 
 def _detail(command: c.Command, request: RequestState | None) -> dict[str, object]:
     """Return the facts about a command that its record keeps, without those that are None."""
-    # `seen` is the digest of the request as the person saw it.
+    # `seen` identifies the version of the request that the person saw.
     detail: dict[str, object] = {}
     match command:
         case c.Start():

@@ -98,7 +98,7 @@ def _is_current(transaction: Transaction, request: RequestState) -> bool:
 def _veto_text(request: RequestState) -> str | None:
     """Return the message for an approval that repeats `request`, which was rejected or has a veto itself."""
     if request.status != "rejected":
-        # Keep the message with its veto, but drop any problem that it reports.
+        # Keep the message's veto and warning, but drop any problem that it reports.
         return with_problem(request.message, None)
     rejections = [vote for vote in decode(request.responses) if not vote["approved"]]
     names = ", ".join(vote["by"] for vote in rejections)

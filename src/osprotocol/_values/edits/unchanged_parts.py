@@ -26,7 +26,7 @@ from osprotocol._values.type_metadata import Notes, metadata_for, metadata_of, n
 _MAX_ALIGNED_ITEMS: Final = 500
 """Longer lists are paired by position, because aligning them takes quadratic time."""
 _CONTAINER_NOTES: Final = ("as", "factory", "maxlen", "members", "exact")
-"""The notes that describe a container itself, such as its class, and so survive a change of its content."""
+"""The notes that are not tied to a position, such as a container's class, and so survive a change of content."""
 
 
 def paired_items(before: list[Any], after: list[Any]) -> Iterator[tuple[int | None, int | None]]:
