@@ -79,8 +79,8 @@ def noting_ctrl_c() -> Iterator[None]:
             signal.signal(signal.SIGINT, stop_program)
         del _our_handler_by_signal[signal.SIGINT]
         if not _terminating.is_set():
-            # Clear the record.
-            note_interruption(False)  # the program may catch the `KeyboardInterrupt`, and execute more runs
+            # Clear the record, because the program may catch the `KeyboardInterrupt`, and execute more runs.
+            note_interruption(False)
 
 
 def stop_on_sigterm(engine: EmbeddedEngine) -> None:

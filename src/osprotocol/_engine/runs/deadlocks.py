@@ -182,11 +182,11 @@ class _DeadlockSearch:
             return self._holders_of_run_limit(run)
         if not _is_idle(run):
             return []
-        by_steps = self._awaited_by_steps(run)
-        if by_steps is _MAY_PROGRESS:
+        awaited_by_steps = self._awaited_by_steps(run)
+        if awaited_by_steps is _MAY_PROGRESS:
             return []
         children = self._reader.rows_for_display("awaited_children", (run.key,)) if run.children_moving else []
-        return [*sorted(key for (key,) in children), *by_steps]
+        return [*sorted(key for (key,) in children), *awaited_by_steps]
 
     def _holders_of_run_limit(self, run: RunState) -> list[int]:
         """Return the keys of the runs that hold all slots of a queued run's limit; empty if they do not block it."""
