@@ -117,7 +117,7 @@ class WorkflowRun:
 
     @property
     def may_lack_verdicts(self) -> bool:
-        """Whether a release up to 0.2.0, which stored no verdicts, may have executed a part of the run."""
+        """Old releases only: whether a release up to 0.2.0, which stored no verdicts, may have executed the run."""
         # Generated values are counted exactly in the runs that no such release has touched, so reuse that test.
         return not counts_generated_values(self._attempt.history, self._attempt.claim.state)
 
@@ -150,11 +150,11 @@ class WorkflowRun:
         return peek
 
     def has_lone_verdicts(self) -> bool:
-        """Return whether an earlier pass has stored a verdict on its own, outside the record of a tool call."""
+        """Old releases only: return whether a verdict is stored outside the record of a tool call, as in 0.3.0."""
         return self.local(VerdictMarkerCheck).has_verdicts(self._attempt.history)
 
     def was_passed_by_old_release(self) -> bool:
-        """Return whether release 0.3.0 continued past this point. It did not record calls that a guard blocked."""
+        """Old releases only: return whether 0.3.0, which did not record blocked calls, continued past this point."""
         if not self.has_more_to_replay:
             return False
         last = self._attempt.cursor.last_delivered
@@ -327,7 +327,7 @@ class PastOperation:
         return Arguments(arguments, {}).differing(self._record.fingerprint) is None
 
     def adopt_request(self, prompt: str, payload: Any) -> bool:
-        """Return whether the recorded request had this prompt and payload. If so, let it replay under any rules."""
+        """Let the recorded request replay under any rules if it had this prompt and payload; return whether it had."""
         question = Arguments((prompt, payload), {})
         if question.differing(self._record.fingerprint) is not None:
             return False

@@ -45,6 +45,7 @@ def arguments_for_display(args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict
 
 
 def _without_secrets(value_by_slot: dict[str, Any], data: dict[str, Any]) -> dict[str, Any]:
+    """Return `data`, the JSON form of `value_by_slot`, with the fields masked that their classes declare secret."""
     return mask_secrets(value_by_slot, data) if any(map(schema_with_secrets, classes_in(value_by_slot))) else data
 
 

@@ -48,7 +48,7 @@ _COUNT_PATH = "their number"
 
 
 class OldDigests(NamedTuple):
-    """The digests that the two builds of release 0.1 gave a call's arguments. They are known by their commits."""
+    """Old releases only: the digests that the two builds of 0.1, known by their commits, gave the arguments."""
 
     late_0_1: str  # 62416b8
     early_0_1: str  # 376b92e

@@ -158,7 +158,7 @@ class _NamedCall(NamedTuple):
         return digest.startswith(argument_digests({name: self.data_by_name[name]})[name])
 
     def _matches_slot(self, recorded: Fingerprint, name: str, slot: str) -> bool | None:
-        """Return whether the record has this argument at an index or keyword; None if it has no part of it there."""
+        """Return whether the argument `name` equals the record's in a slot; None if that has no part of it there."""
         return is_argument_in(recorded, slot, self.value_by_name[name], self.data_by_name[name])
 
     def guess_changes(self, recorded: Fingerprint, ignored: Collection[str]) -> Iterator[set[str]]:

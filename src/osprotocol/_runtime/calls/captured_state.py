@@ -174,7 +174,7 @@ class CapturedState:
                 self.state.append((name, facts))
 
     def _is_library(self, module: str) -> bool:
-        """Return whether to treat a module as a library, and note its package if a deploy could change the answer."""
+        """Return whether to treat a module as a library, and add to `packages` if a deploy could change that."""
         package = package_of(module)
         if package != self._scope.package and not self._scope.is_infrastructure(module):
             self.packages.add(package)

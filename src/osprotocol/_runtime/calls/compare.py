@@ -165,7 +165,10 @@ class Matcher:
         return True
 
     def _note_same_call(self, position: str, call: OperationCall, recorded: Recorded) -> None:
-        """Confirm the generated values that led to a matching call, and count a sleep whose duration was edited."""
+        """Note that a call matches its record, which confirms the `ctx.uuid()` and similar values before it.
+
+        A sleep matches whatever its duration, so an edited duration is counted in `loose_match_count`.
+        """
         caller = self._caller
         if caller.generated_values is not None:
             caller.generated_values.confirm(position, recorded)
@@ -272,7 +275,7 @@ class Matcher:
         return recorded
 
     def take_provisional(self, call: OperationCall) -> Match | None:
-        """Remove and return this call's own record, as an uncertain match, if another call has received it."""
+        """Remove and return a call's own record as an uncertain match; None unless another call has received it."""
         recorded = self.provisional_matches.pop(self._provisional_key(call), None)
         if recorded is None:
             return None

@@ -527,7 +527,7 @@ class DescribedStep(OperationCall):
         return bool(is_edited) and self.identify().compare(recorded, in_place=False) is MatchResult.OTHER
 
     def _closure_contains(self, text: str) -> bool:
-        """Return whether the data in the step's closure contains a text."""
+        """Return whether the data in the step's closure contains a text. A plain function has no such data."""
         return not self.definition.origin and text in repr(self.identify().captured_state.held)
 
     def is_accepted(self, recorded: Recorded) -> bool:

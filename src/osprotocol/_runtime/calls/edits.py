@@ -46,11 +46,11 @@ class Edit(NamedTuple):
 
     @property
     def is_rename(self) -> bool:
-        """Whether giving the step its old name is enough for the call to keep its record."""
+        """Whether giving the step its old name is enough, because any differing arguments are already ignored."""
         return self.decorator is not None and self.names.issubset(self.ignored)
 
     def covers(self, other: Edit) -> bool:
-        """Return whether accepting this edit also accepts another."""
+        """Return whether accepting this edit also accepts another, which changes no further arguments."""
         return (self.old, self.new) == (other.old, other.new) and other.names <= self.names
 
     def to_json(self) -> list[str]:

@@ -69,10 +69,7 @@ def was_answer_skipped(history: History, request: Recorded) -> bool:
 
 
 def old_hosts(history: History) -> dict[str, bool]:
-    """Return whether late 0.1 (62416b8) or an earlier release recorded a step in each `ctx.host`.
-
-    The result has the position of each outermost host that has steps.
-    """
+    """Return whether release 0.1 recorded a step in each outermost `ctx.host` that has steps, by its position."""
     has_old_step_by_host: dict[str, bool] = {}
     for record in (*history.recorded.values(), *history.reusable, *history.undone):
         host = host_of(record.position)

@@ -477,7 +477,7 @@ class Branch:
 
     @property
     def may_clean_up(self) -> bool:
-        """Whether all groups that have stopped the branch let it run its cleanup; true if none has stopped it."""
+        """Whether the branch may clean up after a stop. This is false only in the replay of a release up to 0.2.0."""
         return all(group.cleans_up for group in self._groups() if group.is_stopped)
 
     @property

@@ -369,7 +369,7 @@ class Cancellation:
         """Return a straggler that a branch's current operation has to wait for; None if there is none.
 
         An operation does not wait for stragglers in parallel branches. Nor does it wait for itself, except for a thread
-        that is left over from an earlier try. So a straggler at ``2.1.1`` delays ``2.1.2`` and ``3``, but not ``2.2.1``.
+        that is left over from an earlier try. A straggler at ``2.1.1`` delays ``2.1.2`` and ``3``, but not ``2.2.1``.
         """
         if branch.rolls_back:
             return None  # A rollback has its own wait for the work of its block, and never gives up by itself.

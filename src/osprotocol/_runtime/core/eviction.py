@@ -112,8 +112,9 @@ class Eviction:
             if self._linger_timer is None:
                 self._linger_timer = owner.loop.call_later(owner.linger_s, self.park, context=Context())
                 owner.on_attempt_idle(claim)
-        # Without a linger time, park at once. The exception is a cleanup with a read or commit in flight, because its
-        # request may be about to be rejected. The run would be claimed again at once, and parked again, forever.
+        # An attempt that may not linger is parked at once. The exception is a cleanup with a read or commit in flight,
+        # because its request may be about to be rejected. The run would be claimed again at once, and parked again,
+        # forever.
         elif state.cancel != "cancelling" or not self.scheduler.pending_lookups:
             self.park()
 

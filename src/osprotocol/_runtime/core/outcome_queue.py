@@ -229,7 +229,7 @@ class OutcomeQueue:
         return None if timer is None else timer.moment.at
 
     def _next_due(self) -> _Queued | None:
-        """Return the earliest outcome that is due, without removing it; None if nothing is due."""
+        """Return the earliest arrived outcome or ended timer, without removing it; None if there is none."""
         arrived = _peek(self._arrived)
         timer = _peek(self._timers) if self._timers else None
         if timer is None or timer.moment.at > self._clock.now():

@@ -120,7 +120,7 @@ class PendingWork:
 
     @property
     def has_seen_outcomes(self) -> bool:
-        """Whether the code has received every recorded outcome, and has reached the waits that follow them."""
+        """Whether the code has received every recorded outcome, replayed or new, and has reached its next waits."""
         return not (self._scheduler.runnable or self._scheduler.deliveries) and self._cursor.is_over
 
     @property
