@@ -150,7 +150,10 @@ class WorkflowRun:
         return peek
 
     def has_lone_verdicts(self) -> bool:
-        """Old releases only: return whether a verdict is stored outside the record of a tool call, as in 0.3.0."""
+        """Return whether an earlier pass has stored a verdict on its own, outside the record of a tool call.
+
+        That happens for a rule from ``consent``, and release 0.3.0 did it for every rule.
+        """
         return self.local(VerdictMarkerCheck).has_verdicts(self._attempt.history)
 
     def was_passed_by_old_release(self) -> bool:

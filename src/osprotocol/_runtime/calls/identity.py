@@ -3,7 +3,8 @@
 Equal JSON arguments do not prove that two calls are the same: ``ctx.step(alice.notify)`` and ``ctx.step(bob.notify)``
 have no arguments at all. So `CapturedState` (`captured_state.py`) collects facts about the step's function, its closure
 and its *live* objects, which are those that are not data. `Identity` stores a digest of each *group* of facts, because
-a difference proves more in some groups than in others. Unless reading stopped early, the first group that differs decides:
+a difference proves more in some groups than in others. Unless reading stopped early, the first group that differs
+decides:
 
     group        facts                                          a difference means
     text         a lambda's code, an agent's topic              OTHER
