@@ -1,14 +1,17 @@
 """Guesses from the bytecode of a function what it does with the result of `ctx.wait_for_approval`.
 
-An `Approval` is always true, so code must read its *verdict*: ``.approved``, ``.outcome`` or ``.require()``.
+An `Approval` is always true, so code must read its *verdict*: ``.approved``, ``.outcome`` or ``.require()``. Code that
+does not would continue after a rejection. `_runtime/operations/requests/unread_rejections.py` asks three questions, and
+then stops the run for an operator or only warns:
 
-Both likely mistakes are mild. If a dropped result is missed, the run is not stopped. If the verdict is wrongly thought
-to be read later, there is a warning instead of a question to an operator.
+- `use_of_result`: is the result dropped, or only tested, as in ``if approval:``? If that is missed, the run may
+  continue after a rejection.
+- `is_dropped_by`: do helpers return the result to a caller that drops it? This decides only a warning.
+- `reads_verdict_below`: is the verdict read after such a test? A wrong True gives a warning instead of a stop.
 
 An `await` compiles to ``GET_AWAITABLE`` and a loop around ``SEND``, which jumps to its argument when the result is
-there. The instruction at that place is the result's *consumer*: ``POP_TOP`` drops it, and ``STORE_FAST`` assigns it.
-
-README.md in this folder has a row for each guess, with its safe default and what happens if it is wrong.
+there. The instruction at that place is the result's *consumer*: ``POP_TOP`` drops it, and ``STORE_FAST`` assigns it. An
+*offset* is the position of an instruction in the bytecode.
 """
 
 from __future__ import annotations
@@ -48,6 +51,7 @@ class Use(Enum):
 
 def use_of_result(site: CallSite) -> Use:
     """Return what the calling function does with the result of a call; `KEPT` if it awaits the call only later."""
+    # `offset` is that of the call, so `offset + 1` begins with the next instruction.
     _, code, offset = site
     following = instructions_from(code, offset + 1)
     if following[0].opname != "GET_AWAITABLE":
@@ -79,17 +83,20 @@ def is_dropped_by(stack: Sequence[FrameType]) -> bool:
 def _consumer_at(code: CodeType, offset: int) -> dis.Instruction:
     """Return the instruction that takes the result of the `await` which ends at an offset."""
     consumer = next(instruction for instruction in instructions_from(code, offset) if instruction.opname != "END_SEND")
+    # A jump follows the `await` in one arm of a conditional expression, for example. The consumer is at its target.
     return _consumer_at(code, consumer.argval) if consumer.opname == "JUMP_FORWARD" else consumer
 
 
 def _is_only_tested(code: CodeType, store: dis.Instruction) -> bool:
     """Return whether the value that an instruction stores is only tested, until its variable gets another value."""
+    # The search below ends a path at an instruction that is not in `offsets_keeping_value`: a new assignment.
     variable = _variables_of(store)[0]
     offsets_keeping_value = {
         instruction.offset
         for instruction in instructions_of(code)
         if not (instruction.opname == "STORE_FAST" and instruction.argval == variable)
     }
+    # `store` is included, because ``STORE_FAST_LOAD_FAST`` may also load the variable.
     for instruction in (store, *reachable_after(code, store.offset, offsets_keeping_value)):
         loaded = _loaded_by(instruction)
         if variable in loaded[:-1]:  # the next instruction can test only the value that was loaded last
@@ -113,7 +120,10 @@ def _variables_of(instruction: dis.Instruction) -> Sequence[str]:
 
 
 def reads_verdict_below(frame: FrameType) -> bool:
-    """Return whether a frame's function has ``.approved``, ``.outcome`` or ``.require`` from its current line on."""
+    """Return whether a frame's function has ``.approved``, ``.outcome`` or ``.require`` from its current line on.
+
+    This goes by lines, and not by control flow. The attribute may be that of any object.
+    """
     while frame.f_code.co_name in _INLINE_CODE and frame.f_back is not None:
         frame = frame.f_back
     instructions = (instruction for code in codes_in(frame.f_code) for instruction in instructions_of(code))
@@ -121,6 +131,7 @@ def reads_verdict_below(frame: FrameType) -> bool:
 
 
 def _names_verdict(instruction: dis.Instruction) -> bool:
+    """Return whether an instruction names a verdict, as an attribute or in a pattern."""
     if instruction.opname in ("LOAD_ATTR", "LOAD_METHOD"):
         return instruction.argval in _VERDICTS
     # The attributes of a pattern, as in `case Approval(approved=True)`.

@@ -1,13 +1,18 @@
 """Guesses what code would do if it were unwound, and whether it is cleaning up already.
 
-*Cleanup* is what runs while an exception leaves a function: `finally` blocks, `except` clauses and the exits of context
-managers. Until that has run, suspended code may hold a lock, a connection or a file. An *operation* is a call of
-`ctx`. A *`finally` block* here is any handler that may run after every exception, so a bare `except` is one too; see
-`Handler.is_finally` in `handlers.py`.
+Each public function answers one question, independently of the others. The runtime asks them when it parks a run, stops
+a branch or delivers a cancel. README.md in this folder has a row for each, with its safe default. The terms:
 
-The runtime asks these questions when it parks a run, stops a branch or delivers a cancel. README.md in this folder has
-a row for each, with its safe default and what happens if it is wrong. An answer that decides which operations run must
-be the same in a replay. To change one, keep the old answer for old journals, as the option `by_spelling` does.
+- *Cleanup* is what runs while an exception leaves a function: `finally` blocks, `except` clauses and the exits of
+  context managers. Until that has run, suspended code may hold a lock, a connection or a file.
+- A *handler* is a `finally` block, or all `except` clauses of one `try` statement; see `Handler` in `handlers.py`.
+- A *`finally` block* here is any handler that may run after every exception, so a bare `except` is one too.
+- An *operation* is a call of `ctx`, and a *group* is a `ctx.gather`, `ctx.map` or `ctx.first`.
+- A `Suspended` is a waiting frame with its `owner`, the coroutine or generator that holds the frame's variables.
+
+An answer that decides which operations run must be the same in a replay. That applies to `handles_cancel`,
+`is_before_finally` and the `is_in_*` functions. To change one, keep the old answer for old journals, as the option
+`by_spelling` does. The other answers decide only warnings, reports and whether a run stays warm.
 
 Most questions compare lines, not offsets. The compiler copies a `finally` block for each way out of its `try`
 statement, and only the copy for exceptions is in the exception table. All copies have the same lines.
@@ -71,12 +76,15 @@ def _runs_code_when_unwound(suspended: Suspended, context_class: type) -> bool:
     """Return whether a `BaseException` would run any cleanup on its way out of one frame."""
     frame = suspended.frame
     unwinding = unwinding_at(frame.f_code, frame.f_lasti)
+    # `unwinding` has what an exception passes on its way out: the number of context managers, and the handlers, split
+    # by whether they begin with an operation. `catch` only tests whether an exception would enter a handler.
     if any(clauses.catch(BaseException, frame) for clauses in unwinding.without_operation):
         return True
+    # Some entered context manager is not known to be harmless.
     if unwinding.managers and unwinding.managers > _count_managers(suspended, _IDLE_EXITS):
         return True
     # The bytecode of `await ctx.step(...)` looks like that of `await robot.step(...)`, so check what the variable is.
-    return not all(isinstance(frame.f_locals.get(name), context_class) for name in unwinding.ctx_variables)
+    return not all(isinstance(frame.f_locals.get(variable), context_class) for variable in unwinding.ctx_variables)
 
 
 def handles_cancel(coroutine: Any, *, by_spelling: bool) -> bool:
@@ -117,6 +125,7 @@ def _has_timer(suspended: Suspended) -> bool:
         return frame.f_locals["timeout"] is not None
     if is_runtime_frame(frame):
         return False
+    # An open ``async with`` block keeps its manager's bound exit method, which only the garbage collector can list.
     objects = (held.__self__ if type(held) is MethodType else held for held in gc.get_referents(suspended.owner))
     has_deadline = any(type(held) is asyncio.Timeout and held.when() is not None for held in objects)
     # A variable may still hold the timeout of a block that has ended.
@@ -142,6 +151,7 @@ def _generators_in(holder: Any, depth: int) -> Iterator[Any]:
 
 
 def _may_wrap_generator(value: Any) -> bool:
+    """Return whether a value may hold a generator: an iterator, a closure's cell or a short tuple."""
     cls = type(value)
     if cls is tuple:
         return len(value) <= _MAX_ZIPPED_ITERATORS
@@ -224,6 +234,7 @@ def has_more_to_handle(frame: FrameType, called: Sequence[FrameType]) -> bool:
         frame: a suspended frame.
         called: the frames that it waits for. The other await may be in those.
     """
+    # `f_lasti` is the offset of the instruction at which the frame is suspended.
     blocks = [handler.offsets for handler in handlers_in(frame.f_code) if frame.f_lasti in handler.offsets]
     if not blocks:
         return False

@@ -1,11 +1,16 @@
 """Tells which exceptions the `except` clauses of a `try` statement catch, without running the user's code.
 
-Python evaluates a clause only when an exception arrives, and we have to know earlier. So its names and plain attributes
-are looked up in the suspended frame: ``except ABORTED:`` catches whatever that tuple holds. A clause that needs more,
-such as a property, is judged by its spelling. If that is wrong, a stopped branch gets its step's result before its
-cancel, or the other way around.
+Python evaluates a clause only when an exception arrives, and we have to know earlier. `clauses_in` takes each clause's
+*test*, the expression after `except`, from the bytecode. To *resolve* a test is to look up its names and stored
+attributes in a suspended frame. Where that is impossible, its *spelling* counts: the names that it contains.
 
-README.md in this folder has a row for each guess, with its safe default and what happens if it is wrong.
+- ``except ABORTED:`` and ``except (KeyError, errors.Timeout):`` are resolved, and catch what the names hold.
+- ``except self.errors:`` with a property cannot be resolved. It catches a class only if it spells its name or a base's.
+- ``except (*ERRORS, OSError):`` is *joined*. It is resolved if possible, and otherwise counts as catching everything.
+- A bare `except`, an ``except*``, a test with a call, and a `finally` block always count as catching everything.
+
+If a guess is wrong, a stopped branch gets its step's result before its cancel, or the other way around. `cleanup.py`
+asks the questions, and README.md in this folder says which answers must stay the same for old journals.
 """
 
 from __future__ import annotations
@@ -18,9 +23,9 @@ from types import FrameType, MemberDescriptorType
 from typing import Any, NamedTuple, TypeAlias
 
 _PLAIN_TESTS = ("LOAD_", "BUILD_TUPLE")
-"""What ``errors.Timeout`` and ``(KeyError, OSError)`` are made of."""
+"""The prefixes of the instructions that make up ``errors.Timeout`` and ``(KeyError, OSError)``."""
 _JOINS = ("BUILD_LIST", "LIST_EXTEND", "LIST_APPEND", "LIST_TO_TUPLE", "CALL_INTRINSIC_1", "BINARY_OP")
-"""What else ``(*ERRORS, OSError)`` and ``ERRORS + (OSError,)`` are made of."""
+"""The further instructions that make up ``(*ERRORS, OSError)`` and ``ERRORS + (OSError,)``."""
 
 Test: TypeAlias = tuple[dis.Instruction, ...]
 """The instructions that compute the classes of one clause."""
@@ -32,19 +37,20 @@ class Clauses(NamedTuple):
     The methods take the frame in which to look up names. With None, only the spelling of a clause counts.
 
     Attributes:
-        tests: of the clauses that may be resolved.
-        has_other: it is a `finally` block, or has another clause: a bare one, an ``except*`` or one with a call.
+        tests: the test of each clause that may be resolved.
+        has_other: the handler counts as catching everything: it is a `finally` block, or has a bare clause, an
+            ``except*`` or a test with a call.
     """
 
     tests: tuple[Test, ...]
     has_other: bool
 
     def catch(self, kind: type[BaseException], frame: FrameType | None) -> bool:
-        """Return whether an exception of a class would enter the handler."""
+        """Return whether an exception of the class `kind` would enter the handler. Nothing is raised or caught."""
         return self.has_other or any(_catches(test, kind, frame) for test in self.tests)
 
     def count_as_finally(self, frame: FrameType | None) -> bool:
-        """Return whether the handler runs after any exception, or may, for all that we can tell."""
+        """Return whether the handler may run after any exception: it `has_other`, or an unresolved joined test."""
         return self.has_other or any(_is_joined(test) and _resolve(test, frame) is None for test in self.tests)
 
 
@@ -68,6 +74,7 @@ def clauses_in(handler: Sequence[dis.Instruction]) -> Clauses:
 
 
 def _may_be_resolved(instruction: dis.Instruction) -> bool:
+    """Return whether an instruction can be part of a test that `_resolve` understands."""
     if instruction.opname == "BINARY_OP":
         return instruction.argrepr == "+"
     return instruction.opname.startswith((*_PLAIN_TESTS, *_JOINS))
@@ -78,6 +85,7 @@ def _is_joined(test: Test) -> bool:
 
 
 def _catches(test: Test, kind: type[BaseException], frame: FrameType | None) -> bool:
+    """Return whether a clause catches the class `kind`, by its resolved classes or else by its spelling."""
     bases = kind.__mro__[:-1]  # without `object`
     classes = _resolve(test, frame)
     if classes is None:
@@ -100,6 +108,7 @@ def _resolve(test: Test, frame: FrameType | None) -> list[object] | None:
     except (AttributeError, LookupError):
         return None
     classes = list(_flattened(values))
+    # Anything but a class, such as a property, leaves the test unresolved. `isinstance` could run the user's code.
     return classes if all(issubclass(type(caught), type) for caught in classes) else None
 
 
@@ -109,14 +118,16 @@ def _variables(load: dis.Instruction, frame: FrameType) -> list[object]:
         namespace = frame.f_globals if load.argval in frame.f_globals else frame.f_builtins
         return [namespace[load.argval]]
     if not load.opname.startswith(("LOAD_FAST", "LOAD_DEREF")):
+        # `_resolve` catches this, and leaves the test unresolved.
         raise LookupError(load.opname)
     names = load.argval if isinstance(load.argval, tuple) else (load.argval,)
     return [frame.f_locals[name] for name in names]
 
 
 def _plain_attribute(owner: object, name: str) -> object:
-    """Return a stored attribute. For a property, return the descriptor, which no clause can catch."""
+    """Return a stored attribute. For a property, return the descriptor itself, without calling it."""
     value = inspect.getattr_static(owner, name)
+    # For an attribute in ``__slots__``, `getattr_static` returns the descriptor, whose `__get__` runs no user code.
     is_slot = type(value) is MemberDescriptorType and not issubclass(type(owner), type)
     return value.__get__(owner) if is_slot else value
 

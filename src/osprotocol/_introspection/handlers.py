@@ -1,8 +1,15 @@
 """Finds the exception handlers of a function in its bytecode: `finally` blocks, `except` clauses and `with` exits.
 
-The *exception table* of a function maps ranges of offsets to the handlers that an exception jumps to. A handler in the
-source begins with ``PUSH_EXC_INFO``. The compiler protects its body with a second handler, which only restores the
-previous exception and raises again. So an instruction is inside a handler if its exceptions pass that *protector*.
+`cleanup.py` builds its guesses on two functions. `unwinding_at` says what an exception passes on its way out from one
+instruction, and `handlers_in` says which lines are inside each handler, and which lead to it.
+
+An *offset* is the position of an instruction. The *exception table* of a function maps ranges of offsets to the
+*target* to which an exception jumps. A handler in the source begins with ``PUSH_EXC_INFO``. The compiler protects its
+body with a second handler, the *protector*, which only restores the previous exception and raises again.
+
+Following the table from target to target thus tells where an instruction is. In ``try: await a()`` with ``finally:
+await b()``, an exception from ``a()`` jumps to the handler's first instruction, and from there to the protector: that
+line is *guarded*. An exception from ``b()`` jumps straight to the protector: that line is *inside* the handler.
 
 README.md in this folder lists the guesses that rely on these handlers, and what happens if they are wrong.
 """
@@ -19,7 +26,7 @@ from osprotocol._introspection.bytecode import instructions_from, instructions_o
 from osprotocol._introspection.except_clauses import Clauses, clauses_in
 
 _OPERATIONS = ("step", "run", "gather", "map", "first", "sleep", "log")
-"""Methods of the context. They fail during unwinding, so a `finally` block that begins with one does nothing else."""
+"""Methods of `ctx`. They fail during unwinding, so a `finally` block that begins with one does nothing else."""
 
 
 class Unwinding(NamedTuple):
@@ -44,13 +51,14 @@ class Handler(NamedTuple):
     """A `finally` block, or all `except` clauses of a statement.
 
     Attributes:
-        offset: of its first instruction.
-        clauses: tell which exceptions it catches.
-        is_finally: by its spelling, it may run after any exception.
-        offsets: of the instructions that run while it handles an exception.
-        lines: of those instructions.
-        awaits: those of its `lines` that await.
-        guarded: the lines from which an exception leads to it.
+        offset: the offset of its first instruction.
+        clauses: which exceptions it catches; see `except_clauses.py`.
+        is_finally: it may run after any exception, as a `finally` block or a bare `except` does. No names are resolved
+            for this.
+        offsets: the offsets of the instructions inside it.
+        lines: the line numbers of those instructions; None for one that the compiler has added.
+        awaits: the line numbers inside it that await or yield.
+        guarded: the line numbers from which an exception leads to it.
     """
 
     offset: int
@@ -88,10 +96,12 @@ def unwinding_at(code: CodeType, offset: int) -> Unwinding:
             offset = first.offset
             continue
         offset = handler[0].offset  # continue as if the handler raised in turn
+        # This is the exit of a `with` block, and of an `async with` block if an await follows.
         if handler[0].opname == "WITH_EXCEPT_START":
             managers += 1
             async_managers += handler[1].opname == "GET_AWAITABLE"
         elif _begins_with_operation(handler):
+            # The bytecode cannot show that the variable holds a context, so the caller checks that by its name.
             ctx_variables.append(handler[0].argval)
             with_operation.append(clauses_in(handler))
         else:
@@ -115,6 +125,7 @@ def handlers_in(code: CodeType) -> list[Handler]:
     """Return the `finally` blocks of a function, and the `except` clauses of each `try` statement."""
     instructions = instructions_of(code)
     target_by_offset = {offset: row.target for row in _exception_table(code) for offset in range(row.start, row.end)}
+    # The protector of a handler is the target of the handler's own first instruction.
     handler_by_protector = {target_by_offset[handler.offset]: handler for handler in _empty_handlers(instructions)}
     # An exception from the `try` block jumps to the handler's first instruction, and from there to the protector. An
     # exception from the handler's body reaches the protector from elsewhere.
@@ -129,6 +140,7 @@ def handlers_in(code: CodeType) -> list[Handler]:
                 continue
             handler.offsets.add(instruction.offset)
             handler.lines.add(line)
+            # An `await` suspends with this instruction.
             if instruction.opname == "YIELD_VALUE":
                 handler.awaits.add(line)
     return list(handler_by_protector.values())
@@ -154,5 +166,6 @@ def _empty_handlers(instructions: Sequence[dis.Instruction]) -> Iterator[Handler
     for body_index, first in enumerate(instructions, 1):
         if first.opname == "PUSH_EXC_INFO" and instructions[body_index].opname != "WITH_EXCEPT_START":
             clauses = clauses_in(instructions[body_index:])
+            # None: there is no frame in which to look up names.
             is_finally = clauses.count_as_finally(None)
             yield Handler(first.offset, clauses, is_finally, offsets=set(), lines=set(), awaits=set(), guarded=set())

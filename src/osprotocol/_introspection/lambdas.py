@@ -1,9 +1,11 @@
 """Describes lambdas for the digests that identify steps, since a lambda has no name.
 
-The description comes from the source, which is the same on every Python, unlike the bytecode. Its digests are stored,
-so it must not change.
+`_runtime/calls/captured_state.py` looks a lambda's code up in `lambdas_in`, which compiles the lambda's file again and
+pairs each code object with its syntax. That description is the same on every Python, unlike the bytecode. Without the
+source, it falls back on `names_and_constants`. Digests of both are stored, so neither may change.
 
-README.md in this folder has a row for each guess, with its safe default and what happens if it is wrong.
+A description has two parts. Other *words* make a lambda another step, which does not get the record. Other *syntax*
+alone proves nothing. For ``lambda x: pay(x, 5)``, the words are ``pay`` and ``5``.
 """
 
 from __future__ import annotations
@@ -22,7 +24,8 @@ class LambdaSource(NamedTuple):
     """The body of a lambda, without its layout.
 
     Attributes:
-        words: its constants and names, except those of variables, which a deploy may rename.
+        words: its constants, and the names of globals and attributes. A deploy may rename its own variables and those
+            of its closure, so they are left out.
         syntax: its whole syntax tree, as a text.
     """
 
@@ -32,15 +35,19 @@ class LambdaSource(NamedTuple):
 
 @lru_cache(maxsize=256)
 def lambdas_in(file: str) -> dict[CodeType, LambdaSource]:
-    """Return the lambdas of a file by their code. Code that was loaded from another text is not among them."""
+    """Return the lambdas of a file by their code objects; empty if the file cannot be compiled.
+
+    A lambda that was loaded from an earlier text of the file may be missing.
+    """
     try:
         tree = ast.parse("".join(linecache.getlines(file)), file)
         # Code objects are compared by content, so those that are compiled here equal the loaded ones.
         module = compile(tree, file, "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT, dont_inherit=True)
     except (SyntaxError, ValueError):
         return {}
-    nodes = [node for node in ast.walk(tree) if isinstance(node, ast.Lambda)]  # inner ones come later, and win
+    nodes = [node for node in ast.walk(tree) if isinstance(node, ast.Lambda)]  # Inner lambdas come after outer ones.
     codes = [code for code in codes_in(module) if code.co_name == "<lambda>"]
+    # A nested lambda's code is enclosed by the outer lambda too. The dict keeps the last node, which is the inner one.
     return {code: _describe(node, code) for code in codes for node in nodes if _encloses(node, code)}
 
 
@@ -48,7 +55,7 @@ def names_and_constants(code: CodeType, read_constant: Callable[[object], Any]) 
     """Return the words of a lambda whose source is not available. They depend on the version of Python.
 
     Args:
-        code: of the lambda.
+        code: the lambda's code.
         read_constant: returns a constant in the form for digests; None to leave it out.
     """
     constants = [
@@ -59,7 +66,7 @@ def names_and_constants(code: CodeType, read_constant: Callable[[object], Any]) 
 
 
 def _encloses(node: ast.Lambda, code: CodeType) -> bool:
-    """Return whether some code begins on the line of a lambda, and has an instruction from within that one's body."""
+    """Return whether `code` begins on the line of the lambda `node`, and has an instruction from its body."""
     body_start = node.body.lineno, node.body.col_offset
     body_end = node.body.end_lineno, node.body.end_col_offset
     # Positions are pairs of a line and a column. An instruction without an end column has no source.
@@ -69,9 +76,9 @@ def _encloses(node: ast.Lambda, code: CodeType) -> bool:
 
 def _describe(node: ast.Lambda, code: CodeType) -> LambdaSource:
     """Describe the body of a lambda. Its own variables are replaced by numbers, so renaming them changes nothing."""
-    parts = list(ast.walk(node))
-    own_variables = [part.arg for part in parts if isinstance(part, ast.arg)]
-    own_variables += [part.id for part in parts if isinstance(part, ast.Name) and isinstance(part.ctx, ast.Store)]
+    nodes = list(ast.walk(node))
+    own_variables = [part.arg for part in nodes if isinstance(part, ast.arg)]
+    own_variables += [part.id for part in nodes if isinstance(part, ast.Name) and isinstance(part.ctx, ast.Store)]
     words: list[str] = []
 
     def read(part: Any) -> Any:
@@ -80,6 +87,7 @@ def _describe(node: ast.Lambda, code: CodeType) -> LambdaSource:
             name = part.id if isinstance(part, ast.Name) else part.arg
             if name in own_variables:
                 return own_variables.index(name)
+            # A variable of the closure is part of the syntax, but no word. A global falls through, and becomes both.
             if name in code.co_freevars:
                 return name
         if isinstance(part, ast.JoinedStr):  # some versions of Python add empty texts
@@ -89,6 +97,7 @@ def _describe(node: ast.Lambda, code: CodeType) -> LambdaSource:
             return type(part).__name__, [(name, read(value)) for name, value in fields]
         if isinstance(part, list):
             return list(map(read, part))
+        # Anything else is a leaf of the tree: a name or a constant.
         words.append(ascii(part))
         return part
 

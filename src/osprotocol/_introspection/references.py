@@ -1,31 +1,26 @@
 """Guesses which steps, workflows and requests a workflow's code can still call, without running that code.
 
-**The right answer** has the name of an operation if, and only if, some execution of the workflow could call that
-operation. A step's name is the one in the journal: ``"billing.charge"`` for ``@step(name="billing.charge")``. A
-request's name is its prompt. The body of a step or task does not count, since it cannot call operations of this run.
+A replay asks this, through `_runtime/calls/used_names.py`, when a record does not match the call at its position: the
+recorded step may be gone, or only come later. `referenced_names` returns a set for membership tests. A step's name is
+the one in the journal, such as ``"billing.charge"``, and a request's name is its prompt. The body of a step or task is
+not searched, since it cannot call operations of this run.
 
-Only running the code could give that answer. The search gives a set for membership tests, and prefers a name too many
-to a name too few: it ignores control flow, and includes every word of the code, such as attributes and messages.
-
-**The stages** repeat until no new value turns up:
+A *word* is any name or string in a function's code, and a *namespace* is the dict of a module, class or object. Three
+stages repeat until no new value turns up:
 
 1. *Follow* the values that need no name: closures, defaults, the members of small containers, the parts of methods.
-2. *Read* the words of each function of the user among them, and collect the namespaces of modules, classes and objects.
+2. *Read* the words of each function of the user among them, and collect the namespaces.
 3. *Look up* every word in every namespace. ``shop.charge`` is two words, and nothing records that they belong together.
 
-**If a name is wrongly included,** the run stops for a person more often than necessary: a mismatch after a renamed step
-offers no ``accept``, and a step with ``name=`` does not get the record that has its function's name. One caller becomes
-more lenient: a new call may take the position of an interrupted step, which is then never executed again.
+The search ignores control flow, and prefers a name too many to a name too few:
 
-**If a name is wrongly missing,** a record may go to another call: a person may ``accept`` the mismatch, or a step gets
-the record that has its function's name. If the code makes the accepted call after all, `Matcher.take_provisional`
-notices, and a person decides. A call that would have displaced an interrupted step stops the run instead.
+- With a name too many, the run mostly stops for a person more often than necessary. But a new call may also take the
+  position of an interrupted step, which is then never executed again.
+- With a name too few, a record may go to another call. That happens for a step behind a computed name, a property, a
+  keyword-only default, a keyword of a `partial`, a large container, or the global variables of a library's function.
 
-The search misses a step behind a computed name (``getattr(shop, f"charge_{kind}")``), a property, a keyword-only
-default, a keyword of a `partial`, a large container, or the global variables of a library's function.
-`tests/introspection/test_references.py` has a row for each rule and each known error.
-
-README.md in this folder has a row for each guess, with its safe default and what happens if it is wrong.
+README.md in this folder has the details, and `tests/introspection/test_references.py` a row for each rule and each
+known error.
 """
 
 from __future__ import annotations
@@ -68,8 +63,8 @@ def referenced_names(function: Callable[..., Any], classifier: Classifier, skipp
     Args:
         function: the workflow's function.
         classifier: tells the kinds of values apart.
-        skipped: the name of a function whose code is not read; empty for none. It is that of the step which is being
-            called: ``ctx.step(checkout)`` makes a plain function a step, and what that calls is no operation any more.
+        skipped: the name of a function whose code is not read; empty for none. Callers pass the step that is being
+            called: ``ctx.step(checkout)`` makes a plain function a step, and a step's body is not searched.
     """
     search = _Search(classifier, skipped)
     values: list[Any] = [function]
@@ -80,7 +75,14 @@ def referenced_names(function: Callable[..., Any], classifier: Classifier, skipp
 
 
 class _Search:
-    """The state of one search. It executes none of the user's code, not even a property or a lazy object's proxy."""
+    """The state of one search. It executes none of the user's code, not even a property or a lazy object's proxy.
+
+    Attributes:
+        _words: the words of all functions that were read.
+        _namespaces: the namespaces in which words are looked up.
+        _callee_names: the names of the steps, workflows and functions that were reached.
+        _step_function_names: the Python names of the functions of those steps, which may differ from the steps' names.
+    """
 
     def __init__(self, classifier: Classifier, skipped: str) -> None:
         self._classifier = classifier
@@ -141,6 +143,7 @@ class _Search:
 
     def _visit_function(self, function: FunctionType) -> Iterable[Any]:
         """Stop at a step, and read a helper such as ``await checkout(ctx)``."""
+        # The decorator ``@step`` sets this attribute.
         step = vars(function).get("__osp_step__")
         if step is not None:
             self._callee_names.add(step.options.name)

@@ -1,12 +1,15 @@
 """The active clock, which measures an attempt's time for a *plain* timeout (one with ``clock="active"``).
 
-The clock runs while the attempt executes, sleeps or waits for children that move. It stops while the run waits for
-people or for a worker, or is paused. `RunState.active_us` is the time counted so far, and `RunState.active_since` says
-since when the clock has been running.
+The clock runs while the attempt executes, sleeps or waits for *moving* children (those that are not ``awaiting``). It
+stops while the run waits for people or for a worker, or is paused. `RunState.active_us` is the time counted so far, and
+`RunState.active_since` says since when the clock has been running, or is None. `Transition` calls `update_active_clock`
+at the end of every command. The functions that start, stop or correct the clock change `state` in place.
 
-A parent learns two more facts through `CorrectClock`: that all its children are paused, and that it had no worker
-(*downtime*). Downtime is known only afterwards, so a parent stores the periods that it has counted in
-`RunState.active_periods`, and downtime is cut out of them. Cutting out the same downtime twice changes nothing.
+`_engine/worker/parent_clocks.py` tells a parent two more facts, through `CorrectClock`: that all its children are
+paused, and that it had no worker (*downtime*). Downtime is known only afterwards, so a parent stores the periods that
+it has counted in `RunState.active_periods`, and downtime is cut out of them. For example, the period (0, 100) with the
+downtime (20, 50) becomes (0, 20) and (50, 100), and `active_us` falls by 30. Cutting out the same downtime twice
+changes nothing.
 """
 
 from __future__ import annotations
@@ -46,11 +49,13 @@ def update_active_clock(state: RunState, before: RunState | None, status: RunSta
     """Start or stop the clock at the end of a transition from the state `before` to the new `status`."""
     should_run = (
         status is RunStatus.IN_PROGRESS
+        # `attempt_at` is None between attempts.
         and state.attempt_at is not None
         # A run that is woken and has no owner is waiting for a worker.
         and not (state.owner is None and state.wake)
         # A parked parent whose children are all paused is waiting for a person.
         and not (state.owner is None and state.children_paused_at)
+        # A pause is settled once the run has stopped executing.
         and state.pause_settled_at is None
     )
     if state.active_since is None:
@@ -68,7 +73,11 @@ def update_active_clock(state: RunState, before: RunState | None, status: RunSta
 
 
 def stop_active_clock(state: RunState, at: int, before: RunState | None = None) -> None:
-    """Stop the clock as of `at`, if it is running. `before` is the state in which it ran, if that differs."""
+    """Stop the clock as of `at` if it is running, and store the counted period if downtime may affect it.
+
+    `before` is the state before the transition. It decides whether the period is stored, because the clock ran in that
+    state. None means that `state` has not changed since.
+    """
     if state.active_since is None:
         return
     ran_in = before or state
@@ -94,6 +103,7 @@ def discount_downtime(state: RunState, downtimes: Sequence[Period], now: int) ->
     counted_us = counted_downtime_us(state, downtimes, now)
     if not counted_us:
         return False
+    # Stopping the clock moves its running period into `active_us` and the stored periods, where it can be cut.
     if not _only_sleeps(state):
         stop_active_clock(state, now)
     state.active_us = max(0, state.active_us - counted_us)
@@ -115,7 +125,7 @@ def _only_sleeps(state: RunState) -> bool:
 
 def _stored_periods(state: RunState) -> list[Period]:
     """Return the stored periods of the current attempt."""
-    # A worker of an earlier release begins an attempt without clearing the periods of the previous one.
+    # Old releases only: their workers begin an attempt without clearing the periods of the previous one.
     began_at = state.attempt_at or 0
     return [(since, until) for since, until in decode(state.active_periods or "[]") if since >= began_at]
 

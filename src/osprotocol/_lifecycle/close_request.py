@@ -1,7 +1,11 @@
 """Closes, expires, escalates and reopens requests, and decides what a closed request does to its run.
 
-`open_request.py` opens requests, and `votes.py` checks the answers to them. A *gate* is a request that was opened from
-outside the run's code, and so has no position. An *attention request* asks an operator about a problem.
+`open_request.py` opens requests. `votes.py` checks the answers and calls `close`, and `decide.py` calls the other
+handlers. Each changes the run through a `Transition`, whose `reply` is what the command's sender gets back.
+
+A request that the run's code has opened has a position. A request without one holds the whole run until it is closed.
+It is either a *gate*, which was opened from outside the code and also pauses the run's descendants, or an *attention
+request*, which asks an operator about a problem.
 """
 
 from __future__ import annotations
@@ -28,10 +32,13 @@ DECIDED_BY_PEOPLE = ("approved", "rejected", "answered")
 def close(transition: Transition, request: RequestState, status: str, data: dict[str, Any]) -> None:
     """Close a request with a status, and let its run continue. `data` has the fields of the ``request.closed`` event.
 
-    A request from the code or an attention request wakes the run. A gate that was rejected, or expired without being
-    approved, cancels the run if its `on_reject` says so. Any other gate resumes the run's descendants, unless they have
-    another reason to stay paused.
+    - A request with a position wakes the run.
+    - An attention request without one wakes the run if that has begun.
+    - A gate that was rejected, or expired without being approved, cancels the run if its `on_reject` says so.
+    - Any other gate resumes the run's descendants, unless they have another reason to stay paused.
     """
+    # Another open request may be the hold of a restored backup. A request with a topic waits for a message, and not for
+    # a person.
     if transition.state.open_requests > 1 and status in DECIDED_BY_PEOPLE and request.topic is None:
         _lift_restore_hold(transition, request)
     request = request._replace(status=status, closed_at=transition.now)
@@ -39,6 +46,7 @@ def close(transition: Transition, request: RequestState, status: str, data: dict
     number = transition.emit("request.closed", {**data, "outcome": status}, request.position, request.kind)
     transition.reply = request
     if transition.state.cancel == "cancelling":
+        # A cleanup has no deadline while a request is open, so it gets a new one when the last request closes.
         transition.set(cancel_deadline=completion.cleanup_deadline(transition))
     if request.position is not None:
         transition.wake(number)
@@ -48,6 +56,8 @@ def close(transition: Transition, request: RequestState, status: str, data: dict
             transition.wake(number)
     elif request.on_reject == "cancel" and _counts_as_rejected(request):
         reason = data.get("reason") or ("a gate expired" if status == "expired" else "a gate was rejected")
+        # `following` marks a cancel that the engine derives, which ``before_cancel`` cannot veto. The cancel sets its
+        # own reply, so the request is put back below.
         completion.cancel(transition, Cancel(data.get("by") or "expiry", reason, following=True))
         transition.reply = request
     elif transition.state.pause_at is None:
@@ -66,6 +76,7 @@ def _lift_restore_hold(transition: Transition, answered: RequestState) -> None:
     person who answered it has already decided that the run may continue.
     """
     restore_hold = attention_for(transition.state, RESTORED)
+    # The keys of requests grow, so the higher key is the newer request.
     if restore_hold is not None and restore_hold.key > answered.key:
         close(transition, restore_hold, "cancelled", {"requestId": restore_hold.id})
 
@@ -100,6 +111,7 @@ def reject_answer(transition: Transition, command: RejectAnswer) -> None:
     The request gets a new revision, and loses its responses and any edit. It stays closed if the run is cancelling,
     unless it is an attention request that the cleanup has opened.
     """
+    # This raises if the sending attempt no longer owns the run.
     transition.fence(command.epoch)
     state = transition.state
     request = next((loaded for loaded in state.requests if loaded.id == command.request_id), None)
@@ -107,6 +119,7 @@ def reject_answer(transition: Transition, command: RejectAnswer) -> None:
         raise RequestNotFoundError(state.id, command.request_id, "input")
     is_opened_by_cleanup = request.kind == "attention" and request.opened_at >= (state.cancel_at or 0)
     is_ended_by_cancel = state.cancel == "cancelling" and not is_opened_by_cleanup
+    # Only these two statuses have a value that the worker can have found unusable.
     if request.status not in ("answered", "approved") or is_ended_by_cancel:
         return
     # A cleanup has no deadline while a request is open.
@@ -129,6 +142,7 @@ def try_new_code(transition: Transition, command: TryNewCode) -> None:
     for request in transition.state.requests:
         if not request.holds_run or request.kind != "attention":
             continue
+        # None means that the request is about another problem than a mismatch.
         tried = tried_codes(decode(request.payload) or {})
         if tried is not None and command.code not in tried:
             close(transition, request, "cancelled", {"requestId": request.id, "code": command.code})

@@ -1,12 +1,19 @@
 """The handlers that end an attempt or a run: completion, failure with or without a retry, and cancellation.
 
-A cancel has up to three phases, in `RunState.cancel`. It is ``asked`` while a ``before_cancel`` callback may veto it,
-and ``cancelling`` while the code cleans up, until `RunState.cancel_deadline` at the latest. Then the run is final. A
-cancel that is not graceful, or of a run that has not begun, ends the run at once.
+`decide` calls each handler with a `Transition`, which collects the changes. Its `fence` raises if the sending attempt
+no longer owns the run, `emit` adds an event and returns its number, and `wake` makes the run runnable. `commands.py`
+explains the fields of the commands.
+
+A cancel moves through up to three phases, of which `RunState.cancel` stores the first two:
+
+1. ``asked``: a ``before_cancel`` callback may veto it. The run's worker reports the verdict to `resolve_cancel`.
+2. ``cancelling``: `begin_cancel` wakes the code for its *cleanup*, which lasts until `cancel_deadline` at the latest.
+3. The run is final: `end_cancelled`. A cancel that is not graceful, or of a run that has not begun, goes straight here.
 
 A *saga* is a block of steps with undos. Its *rollback* runs those undos, and outlasts a cancel and its deadline.
+`RunState.saga` is ``open`` inside a block, and ``undoing`` during a rollback.
 
-This module also records that a run was retried or forked. `decide` calls the handlers.
+`record_successor` records that a run was retried or forked.
 """
 
 from __future__ import annotations
@@ -78,6 +85,7 @@ def fail(transition: Transition, command: Fail) -> None:
         transition.close_open_requests(position)
     data = {"attempt": state.attempt, "error": decode(command.error)}
     until = transition.now + delay_us - state.paused_us  # See `FailedTry.until` for the subtraction.
+    # `step` is None because the whole attempt has failed. The row keeps this until the run gets past the failure.
     set_failed_try(state, FailedTry(at=transition.now, until=until, step=None, data=data))
     number = transition.emit(
         "run.retrying",
@@ -88,6 +96,7 @@ def fail(transition: Transition, command: Fail) -> None:
             "offered": list(command.offered),
         },
     )
+    # Release the run between two attempts, and reset its timeout's clock. The next claim begins the next attempt.
     transition.set(owner=None, executing=False, attempt_at=None, active_us=0, active_since=None, wake=0, wake_at=None)
     if delay_us:
         transition.set(retry_at=transition.now + delay_us)
@@ -114,7 +123,11 @@ def plan_again(transition: Transition, command: PlanAgain) -> None:
 
 
 def cancel(transition: Transition, command: Cancel) -> None:
-    """Cancel a run, and reply with the phase that it is in now: ``asked``, ``cancelling`` or ``cancelled``."""
+    """Cancel a run, and reply with the phase that it is in now: ``asked``, ``cancelling`` or ``cancelled``.
+
+    A cancel is `following` if the engine derives it from another change, such as the cancel of the parent. It bypasses
+    ``before_cancel``, even if that is being asked already, and is ignored instead of rejected if the run has ended.
+    """
     state = transition.state
     if state.is_final:
         if not command.following:
@@ -126,8 +139,8 @@ def cancel(transition: Transition, command: Cancel) -> None:
         _cancel_at_once(transition, command, reason)
     elif state.cancel == "cancelling" or (state.cancel == "asked" and not command.following):
         transition.reply = state.cancel  # A repeated cancel changes nothing.
-    # The run has a before_cancel callback. It is not consulted between attempts, or about a cancel that the engine
-    # derives from another change (`following`).
+    # `judged` means that the run has a ``before_cancel`` callback. It is not consulted between attempts, when
+    # `attempt_at` is None.
     elif state.judged and not command.following and state.attempt_at is not None:
         transition.set(cancel="asked", cancel_at=transition.now, cancel_by=command.by, cancel_reason=reason)
         transition.emit("run.cancel-asked", {"by": command.by, "reason": reason})
@@ -175,6 +188,7 @@ def restart_cleanup_deadline(transition: Transition, command: RestartCleanupDead
     transition.set(abandoned_step=command.step)
     if transition.state.cancel == "cancelling":
         transition.set(cancel_deadline=cleanup_deadline(transition, max(0, command.until - transition.now)))
+    # Other processes notice a changed row only by a new event.
     transition.emit("run.draining", {"step": command.step})
 
 
@@ -225,6 +239,7 @@ def begin_cancel(transition: Transition, by: str, reason: str | None, *, is_conf
     is_after_restore = restore_hold is None or state.cancel_at is None or state.cancel_at >= restore_hold.opened_at
     if is_after_restore and not _AUTOMATIC_ACTORS.fullmatch(by):
         is_confirmed = True
+    # Old releases only: a higher format keeps their workers away from this run.
     if attention_for(state, "mismatch") or (restore_hold and not is_confirmed):
         transition.require_format(SAFE_RECOVERY)  # An older worker would not wait for the answer.
     _close_for_cancel(transition, hold=None if is_confirmed else restore_hold)
@@ -241,6 +256,7 @@ def begin_cancel(transition: Transition, by: str, reason: str | None, *, is_conf
         attempt_at=state.attempt_at or transition.now,
         wake_at=None,
         retry_at=None,
+        # A failed try that was waiting for its retry is over, unless it is that of an undo.
         retrying=state.retrying if state.saga == "undoing" else None,
     )
     transition.wake(number)
@@ -315,6 +331,7 @@ def cleanup_problem(state: RunState) -> str | None:
 def record_successor(transition: Transition, command: RecordSuccessor) -> None:
     """Record a retry or fork as the run's successor. Of two concurrent retries, the second is rejected."""
     state = transition.state
+    # A retry or fork copies the journal, which this release could not read.
     if state.format > NEWEST_FORMAT:
         raise transition.rejection(command.kind, "it has records of a newer osprotocol; use that release")
     if command.kind == "retry":

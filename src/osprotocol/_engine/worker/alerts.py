@@ -44,7 +44,8 @@ _OPENING_EVENTS = ("request.opened", "run.joined")
 
 
 class _UnservedLane(NamedTuple):
-    """The ready runs of a lane that no live worker executes. The fields are the arguments of `Alerts.unknown_workflow`.
+    """The ready runs of a lane that no live worker executes, as the arguments of `Alerts.unknown_workflow`.
+
     Attributes:
         runs: how many runs are ready.
         oldest_run_id: the id of the first of these runs.

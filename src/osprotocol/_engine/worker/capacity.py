@@ -3,11 +3,12 @@
 Sync steps execute in the *pool* of threads or of processes. A *slot* here is one thread or process of a pool, and a
 pool is *scarce* if it may have fewer slots than the worker has runs. A run that queues for a slot here could have
 executed on another worker. So `Claimer` (`claimer.py`) asks `fits` before each claim, and a periodic check
-(`_release_waiting_runs`) releases runs that have waited too long.
+(`_release_waiting_runs`) releases runs that have waited too long. There are two kinds of run:
 
-A *task* (``@task``) is a workflow with a single step, so its pool is known in advance: `Workflow._pool` is ``threads``
-or ``processes``. For any other workflow it is None, and the pool shows only when its runs have to wait; the workflow is
-then called *crowded*. Comments below say "workflow" for these, as opposed to tasks.
+- A *task* here is a ``@task`` that needs a pool. It has a single step, so its pool is known in advance:
+  `Workflow._pool` is ``threads`` or ``processes``.
+- For any other workflow, `_pool` is None. Its pool shows only when its runs have to wait, and the workflow is then
+  called *crowded*.
 
 *Room* is measured in time: each slot can be booked with `_WORK_PER_SLOT_US` of expected work. A slow or unknown task
 books a whole slot, and 25 tasks of 10 ms share one. If that guess is too low, runs wait here until the check releases

@@ -1,10 +1,16 @@
 """Stores the schedules that workflows declare with ``schedule=``, each under the name of its workflow.
 
-During a deploy, workers with old and new code run side by side, and must not undo each other's changes. So each worker
-lists its declarations in its row, and the newest code among the live workers that declare a schedule decides its rule.
-Code is as old as the first worker that had it, so an old worker that restarts changes nothing. A schedule is removed
-once no live worker declares it, by a worker that has the workflow without it. A schedule that was made by hand is never
-changed. `Schedule.set_by` tells the two apart: it is `DECLARED`, or else the name of a person.
+`Membership` calls `DeclaredSchedules.update` in each periodic check. During a deploy, workers with old and new code run
+side by side, and must not undo each other's changes. So each worker lists its declarations in its row, and for each
+workflow that it has, a worker does this:
+
+- If the stored schedule of that name was made by hand, it changes nothing. `Schedule.set_by` is then the name of a
+  person, and otherwise `DECLARED`.
+- If it declares a rule, it stores that rule only if the newest live code declares the same.
+- If it declares none, it deletes the stored schedule once no live worker declares one.
+
+Code is as old as the first worker that had it, so an old worker that restarts changes nothing; see `newest_code.py`. A
+*rule* in the code below is a pair of the rule's text and its time zone.
 """
 
 from __future__ import annotations
@@ -69,12 +75,15 @@ def _reconcile(transaction: Transaction, definitions: Mapping[str, Definition]) 
         Whether a schedule was created or changed, and the names of the declarations that have no effect because a
         schedule made by hand has the same name.
     """
+    # First the stored schedules that may have to be deleted, and then those that this worker declares.
     names = {name for (name,) in transaction.rows("schedules_set_by", DECLARED) if name in definitions}
     names |= {name for name, definition in definitions.items() if definition.schedule is not None}
     if not names:
         return False, set()
+    # Every worker locks in sorted order, so that none deadlock.
     transaction.lock(*(f"schedule {name}" for name in sorted(names)))
     transaction.prefetch("find_schedule", ((name,) for name in names))
+    # ``accepts`` is the column in which a worker lists the definitions of its workflows.
     workers = [
         (status == "alive", imported_definitions_in(accepts)) for status, accepts in transaction.rows("code_of_workers")
     ]
@@ -93,6 +102,7 @@ def _reconcile(transaction: Transaction, definitions: Mapping[str, Definition]) 
                 if tuple(own_rule) == newest_rule:
                     has_stored |= _store_if_changed(transaction, name, own_rule, stored)
             elif newest_rule is None and stored is not None:  # No live worker declares the schedule any longer.
+                # `actor` is None because no person makes this change.
                 schedules.change(transaction, name, "delete", by=DECLARED, actor=None)
     return has_stored, shadowed
 
@@ -116,6 +126,7 @@ def _store_if_changed(transaction: Transaction, name: str, rule: Sequence[str], 
         return False
     # If the workflow's default arguments cannot be stored, this raises now, and not at each tick.
     find_workflow(name).parameters.dump((), {})
+    # The data ``{}`` means no arguments, so each run uses the workflow's defaults.
     new = NewSchedule(name, rule=text, zone=zone, overlap="skip", workflow=name, data=b"{}", options=no_options())
     schedules.put(transaction, schedules.new_schedule(new, transaction.now), by=DECLARED, actor=None)
     return True

@@ -1,14 +1,20 @@
 """Applies a change of a workflow's ``limit=`` to the runs that already exist.
 
-During a deploy, workers with old and new code run side by side, so they must agree on one *deployed* limit. Each worker
-lists its limits in its row, and the newest code among the live workers decides. Code is as old as the first worker that
-had it, so an old worker that restarts changes nothing. The result is stored as a setting, which every process reads
-when it admits runs.
+During a deploy, workers with old and new code run side by side, so they must agree on one limit for each workflow. A
+limit is *declared* in the code of one process, *published* in that worker's row, and *deployed* once it is stored as
+the setting that every process reads when it admits runs. `Membership` calls `DeployedLimits.update` in each periodic
+check:
+
+1. `_publish` publishes the worker's limits, and deploys those for which its code is the newest among the live workers.
+   Code is as old as the first worker that had it, so an old worker that restarts changes nothing.
+2. `_move_batch` moves the unfinished runs to their new queues.
+3. `_admit_batch` gives slots to the runs for which there is room, and marks the setting as *applied*.
+
+`requeue_if_outdated` catches the runs that still have another limit when they are claimed.
 
 A limit has a *quota* (how many runs at once, and how many starts per period) and a *source* (a digest of the code that
-chooses a run's queue). In this file, a *queue* is the queue of a limit, `RunState.line`, and not a queue of workers. A
-run is rewritten only if it moves to another queue, or gains or loses a slot while it is running. A run whose start
-passed its own limit is never changed.
+chooses a run's queue). A *queue* here is the queue of a limit, stored as `RunState.line`, and not a queue of workers. A
+run whose start passed its own limit has the source `OWN_LIMIT`, and is never changed.
 """
 
 from __future__ import annotations
@@ -62,7 +68,10 @@ class DeployedLimits:
         """The inputs of the last successful `update`, kept only to detect a change; None forces the next update."""
 
     def is_outdated(self, workflow: str) -> bool:
-        """Return whether a workflow was defined with another limit since this process published its limits."""
+        """Return whether a workflow was defined with another limit since this process published its limits.
+
+        `Membership` asks this before each start, and calls `publish` if so.
+        """
         definition = known_workflows().get(workflow)
         return definition is not None and definition.options.limit is not self._published.get(workflow)
 
@@ -128,6 +137,7 @@ def _publish(transaction: Transaction, worker_key: int, workflows: Mapping[str, 
     transaction.lock("deployed limits")
     transaction.execute("put_worker_limits", worker_key, encode(own_limits))
     settings = {name.removeprefix(LIMIT_SETTING_PREFIX): value for name, value in transaction.rows("deployed_limits")}
+    # These workflows have queued runs but no setting. Their limit may have been removed from the code.
     limited_without_setting = [name for (name,) in transaction.rows("workflows_in_line") if name not in settings]
     # A workflow counts as changed until its setting has this process's limit and is marked as applied.
     changed = [
@@ -140,6 +150,7 @@ def _publish(transaction: Transaction, worker_key: int, workflows: Mapping[str, 
         for status, code, limits in (transaction.rows("limits_of_workers") if changed else ())
     ]
     # Old code leaves the setting alone, so that it never undoes a deploy.
+    # Limits are compared as JSON, in which "no limit" is ``null`` on both sides.
     to_deploy = [name for name in changed if _newest_limit(workers, name) == encode(own_limits.get(name))]
     for name in to_deploy:
         transaction.execute(
@@ -199,6 +210,7 @@ def _move_batch(
         limit = limit_by_name.get(name)
         if limit is None or source == OWN_LIMIT:
             continue
+        # Admission reads the deployed quota, so a run is rarely rewritten for a new quota alone.
         needs_quota = has_begun and _gains_or_loses_slot(policy, limit.quota)
         if source != limit.source or needs_quota:
             _move(transaction, workflows[name], key, for_quota=needs_quota)
@@ -227,6 +239,7 @@ def _admit_batch(transaction: Transaction, workflow: Workflow[..., Any], after: 
     if not _is_deployed(transaction, workflow):
         return None
     queues = [queue for (queue,) in transaction.rows("lines_of_workflow", after, workflow.name, _BATCH_SIZE)]
+    # Before the commit, the engine admits runs from each queue in this dict. True says that a slot may be free.
     transaction.changed_queues.update(dict.fromkeys(queues, True))
     if len(queues) == _BATCH_SIZE:
         return str(queues[-1])
@@ -239,7 +252,8 @@ def _admit_batch(transaction: Transaction, workflow: Workflow[..., Any], after: 
 def requeue_if_outdated(transaction: Transaction, workflow: Workflow[..., Any], key: int) -> bool:
     """Queue a run again before it begins, if it was admitted under another limit than the deployed one.
 
-    `Claimer` calls this before each claim. Old code may have started the run, or it may be the retry of an old run.
+    This is a stage of each claim; see `claim_stages.py`. Old code may have started the run, or it may be the retry of
+    an old run.
 
     Returns:
         Whether the run was queued again, and so must not be claimed now. If it is still ready, the next commit claims
@@ -271,6 +285,7 @@ def _move(transaction: Transaction, workflow: Workflow[..., Any], key: int, *, f
         if limit is not None:
             main_queue = admission.queue_of(workflow, _input_for_key(transaction, key, limit), limit)
         has_own_limit = _is_old_run_with_own_limit(state, main_queue)
+        # `main_queue` is what the limit itself gives this run, or None. A child run may need another queue instead.
         queue = admission.queue_of_child(transaction, main_queue, state.parent)
         is_in_right_queue = state.limit_source is not None and state.line == queue
         is_outdated = for_quota and parse_policy(state.policy).quota != deployed.quota
@@ -279,11 +294,15 @@ def _move(transaction: Transaction, workflow: Workflow[..., Any], key: int, *, f
         if is_in_right_queue and not is_outdated:
             return
         admission.lock_all(transaction, filter(None, (state.line, queue)))
+        # `deployed` unpacks to the source and the quota.
         transaction.apply(key, c.ChangeLimit(queue, *deployed))
 
 
-def _input_for_key(transaction: Transaction, key: int, limit: Limit) -> bytes:
-    """Return a run's input for the limit's key function, or JSON ``null`` if the limit has no such function."""
+def _input_for_key(transaction: Transaction, run_key: int, limit: Limit) -> bytes:
+    """Return a run's input for the limit's key function, or JSON ``null`` if the limit has no such function.
+
+    That function, `Limit.key_of`, chooses the run's queue from its input.
+    """
     if limit.key_of is None:
         return b"null"
     # A run that this transaction starts is not stored yet, so its input comes from its first event.
@@ -291,19 +310,19 @@ def _input_for_key(transaction: Transaction, key: int, limit: Limit) -> bytes:
         (
             dirty_run.events[0]
             for dirty_run in transaction.dirty_runs
-            if dirty_run.is_new and dirty_run.state.key == key
+            if dirty_run.is_new and dirty_run.state.key == run_key
         ),
         None,
     )
     rows = admission.rows_in(transaction)
-    data = read_input(rows, key) if start_event is None else input_in(rows, start_event)
+    data = read_input(rows, run_key) if start_event is None else input_in(rows, start_event)
     if data is None:
-        raise RunNotFoundError(str(key))
+        raise RunNotFoundError(str(run_key))
     return data
 
 
 def _is_old_run_with_own_limit(state: RunState, declared_queue: str | None) -> bool:
-    """Guess whether a run of an earlier release, which stored no `RunState.limit_source`, got its limit from its start.
+    """Old releases only: guess whether a run without `RunState.limit_source` got its limit from its start.
 
     That is assumed if the run is in another queue than `declared_queue`, which its workflow's limit gives it.
     """

@@ -1,7 +1,10 @@
 """Reads the journal of a claimed run after the commit of its claim.
 
-A short journal is read in the claim's transaction. A long one would hold up that commit, so it is read here, in pages
-between which the event loop runs. A warm attempt needs only the events since its run was parked.
+A short journal is read in the claim's transaction. A long one would hold up that commit, so `Worker` calls `catch_up`,
+which reads it in pages between which the event loop runs. There are two cases:
+
+- A new attempt loads the run's whole current chapter into its history.
+- A warm attempt still has its history and its suspended code. It needs only the events since its run was parked.
 """
 
 from __future__ import annotations
@@ -29,12 +32,14 @@ async def catch_up(
     on_damaged: Callable[[RunState, str], None],
     on_loaded: Callable[[Attempt], Awaitable[None]],
 ) -> list[Event]:
-    """Read the events that an attempt does not have yet. If reading fails, the attempt loses its claim.
+    """Read the events that an attempt does not have yet.
+
+    An error is not raised, but ends the attempt's claim, so the caller must check `Claim.is_over` afterwards.
 
     Args:
         attempt: a new attempt, whose history is loaded here, or a warm one.
         claimed: the run's state as of the claim.
-        on_damaged: called with that state and the problem if the journal is damaged.
+        on_damaged: called with that state and the problem if the journal is damaged. It must release the run.
         on_loaded: awaited when a new attempt has loaded its whole journal.
 
     Returns:
@@ -49,11 +54,13 @@ async def catch_up(
         else:
             await _load_history(attempt, claimed, on_loaded)
     except Exception as error:  # noqa: BLE001 - a damaged record may raise anything
+        # A failure of the store may pass, so the run is only given up. Any other error counts as damage.
         if isinstance(error, StoreError) and not isinstance(error, CorruptDatabaseError):
             attempt.claim.lose(error)
         elif not attempt.claim.is_over:
             on_damaged(claimed, str(error))
             attempt.eviction.fence()
+    # The attempt has collected the commits that arrived during the read, which went only up to `claimed.event`.
     missed += [event for event in attempt.journal.unread_events if event.number > claimed.event]
     return missed
 
@@ -61,6 +68,7 @@ async def catch_up(
 async def _load_history(attempt: Attempt, claimed: RunState, on_loaded: Callable[[Attempt], Awaitable[None]]) -> None:
     """Load the current chapter into a new attempt, and await `on_loaded`. Give up if the claim ends meanwhile."""
     reader = attempt.journal.new_reader()
+    # `claimed.chapter` is the number of the chapter's first event.
     async for page in read_pages(attempt.worker, claimed, claimed.chapter):
         if attempt.claim.is_over:
             return
@@ -93,6 +101,7 @@ async def read_pages(host: Host, run: RunState, first: int) -> AsyncIterator[lis
     """
     while first <= run.event:
         limit = min(run.event - first + 1, _PAGE_SIZE if host.store.is_local else _REMOTE_ROWS_PER_QUERY)
+        # The empty tuple lets the read share a snapshot with others.
         rows = await host.readers.read_small(partial(_read_rows, run.key, first, limit), ())
         if not rows:
             raise CorruptDatabaseError(f"journal of run {run.key}", f"records after number {first - 1} are missing")
@@ -108,6 +117,7 @@ async def read_pages(host: Host, run: RunState, first: int) -> AsyncIterator[lis
 
 
 def _read_rows(key: int, first: int, limit: int, reader: Reader) -> list[tuple[Any, ...]]:
+    # The query begins after the number that it gets.
     return reader.rows("events_of_run", (key, first - 1, limit))
 
 

@@ -1,12 +1,18 @@
 """Connects standard `logging` to runs.
 
-A record that a run's code writes gets the attributes ``run_id``, ``workflow`` and ``step``, and is stored in the run's
-log. A record that workflow code writes again during a replay is dropped.
+While a worker is open, `install` keeps a process-wide wrapper on `Logger.filter`. For a `LogRecord` that a run's code
+writes, the wrapper does this:
 
-This happens in a process-wide wrapper of `Logger.filter`, which returns before the handlers look for their caller. A
-handler of our own would disable ``basicConfig`` and ``lastResort``, and a record factory cannot drop a record.
+1. It drops the record if workflow code is being replayed, and has written it before.
+2. It adds the attributes ``run_id``, ``workflow`` and ``step``.
+3. It applies the logger's own filters.
+4. It stores the record in the run's log (`_capture`), besides the usual handlers.
+
+A handler of our own would disable ``basicConfig`` and ``lastResort``, and a record factory cannot drop a record.
+`Logger.filter` also returns before the handlers look for their caller, so our frame does not mislead them.
+
 `Logger.isEnabledFor` is wrapped too (see `_runtime/application_logging.py`), so that a run can store levels that the
-root logger disables. Both wrappers are installed only while a worker is open.
+root logger disables. An *alert* is a record for operators from `_text/alerts.py`, and has the attribute ``is_alert``.
 """
 
 from __future__ import annotations
@@ -69,6 +75,7 @@ def _wrap_filter(original: Callable[..., Any]) -> Callable[..., Any]:
         # An alert is emitted in the context of whichever run caused the commit, and need not be about that run.
         if state is None or hasattr(record, "is_alert"):
             return original(self, record)
+        # Both are context variables. `running` holds a `RunningStep` while a step's function executes in this process.
         attempt, step = executing_attempt.get(), running.get()
         is_engine_record = package_of(record.name) == "osprotocol"
         if not is_engine_record and is_repeating():
@@ -76,8 +83,8 @@ def _wrap_filter(original: Callable[..., Any]) -> Callable[..., Any]:
         # The engine's own work inherits the context variables of whichever run scheduled it. So a record of the engine
         # is attributed to a run only if one of that run's branches is executing.
         if not is_engine_record or (attempt is not None and attempt.scheduler.current_branch() is not None):
-            name = step.name if isinstance(step, RunningStep) else None
-            for field, value in (("run_id", state.id), ("workflow", state.workflow), ("step", name)):
+            step_name = step.name if isinstance(step, RunningStep) else None
+            for field, value in (("run_id", state.id), ("workflow", state.workflow), ("step", step_name)):
                 vars(record).setdefault(field, value)
         filter_result = original(self, record)
         if not filter_result:
@@ -97,6 +104,7 @@ def _capture(logger: logging.Logger, record: logging.LogRecord) -> bool:
     The handlers' filters may mask secrets in the record, so they have to run before it is stored. If there are any such
     filters, this function calls the handlers itself.
     """
+    # This logger, and the ancestors to which its records propagate.
     loggers = application_logging.propagation_chain(logger)
     handlers = [
         handler for reached_logger in loggers for handler in reached_logger.handlers if record.levelno >= handler.level
@@ -145,7 +153,10 @@ def _add_to_run_log(record: logging.LogRecord) -> None:
 
 
 def _update_wrapper(name: str, wrap: Callable[..., object], *args: object) -> None:
-    """Wrap a method of `Logger` if any worker is open, and restore the original if none is."""
+    """Wrap the method `name` of `Logger` if any worker is open, and restore the original if none is.
+
+    The wrapper is the result of ``wrap(original, *args)``. Call this with `_lock` held.
+    """
     method = getattr(logging.Logger, name)
     if _level_by_worker and name not in _wrapped:
         _wrapped[name] = _WrappedMethod(method, wrap(method, *args))

@@ -1,8 +1,11 @@
 """`RunLogs`, which buffers the log lines of runs and stores them in the table ``logs``.
 
-Lines come from the run's code, from standard logging (see `log_capture.py`) and from the engine. They are not part of
-the journal, and nothing waits for their commit. Each line and each run's log has a size limit. The limits are enforced
-with counts in memory, to which a run's stored lines are added in the background, so they are approximate.
+Lines come from the run's code, from standard logging (see `log_capture.py`) and from the engine. `add` buffers a line,
+and `flush` queues the buffer for the writer, after `_FLUSH_EVERY_S` or before the run's end. Lines are not part of the
+journal, and nothing waits for their commit.
+
+Each line and each run's log has a size limit. A run's log is counted in memory, from zero, and the size of its stored
+lines is added once a background read has finished. So the limits are approximate.
 """
 
 from __future__ import annotations
@@ -75,7 +78,7 @@ class RunLogs:
         *,
         always: bool = False,
     ) -> None:
-        """Add a line to a run's log.
+        """Add a line to a run's log. `step` is the name and position of the step that logs, or None.
 
         When the log reaches `LOG_LINES_PER_RUN` or `LOG_BYTES_PER_RUN`, one line says so, and later lines are dropped.
         A line with `always` is exempt and is not counted. The error that ended an attempt is added that way, so that
@@ -103,6 +106,7 @@ class RunLogs:
         # The cut may have split a character, and PostgreSQL cannot store NUL in text.
         text = data.decode("utf-8", "ignore").replace("\x00", "␀")
         fields_json = _encode_fields(fields)
+        # The entry is missing if the read of the stored size has failed at once.
         if run_key in self._size_by_run and not always:
             self._size_by_run[run_key] = _LogSize(lines + 1, size + len(data) + len(fields_json or ""))
         name, position = step or (None, None)
@@ -114,7 +118,10 @@ class RunLogs:
             asyncio.get_running_loop().call_later(_FLUSH_EVERY_S, self.flush)
 
     def warn_once(self, claim: Claim, message: str) -> None:
-        """Add a warning to a run's log, unless this process or another has added the same message before."""
+        """Add a warning to a run's log, unless this process or another has added the same message before.
+
+        The warning bypasses the buffer and the limits.
+        """
         run_key, run_id, attempt = claim.key, claim.id, claim.state.attempt
         if (run_id, message) in self._warned:
             return
@@ -152,6 +159,7 @@ class RunLogs:
         self._size_by_run[run_key] = _EMPTY
         if len(self._size_by_run) > _MAX_REMEMBERED:
             self._size_by_run.pop(next(iter(self._size_by_run)))
+        # Empty `needs` let the read share a snapshot with others. If it fails, `add_stored` gets None.
         self._readers.read_later(read_stored, add_stored, needs=())
 
     def flush(self) -> None:
@@ -178,6 +186,7 @@ class RunLogs:
                 self._on_stored()
 
         with suppress(EngineClosedError):  # An abandoned thread may log after the engine has closed.
+            # A pure operation may get dry runs, which collect its reads. Only `only_new` has any.
             self._writer.put(FunctionOperation(write, written, is_pure=only_new))
 
 

@@ -1,12 +1,17 @@
 """A worker's membership in a database: its registration, its heartbeats, and the recovery of dead workers' runs.
 
-Each worker has a row in the table ``workers``, which tells the others, its *peers*, what code it has. The store's
-`Liveness` says which of them are alive. To *reap* a worker is to mark its row as ended and release its runs and slots;
-any process does this when it finds a dead worker. To *evict* a worker is to reap it on an operator's request, even if
-it is alive. An evicted worker abandons its attempts and registers again under a new key.
+Each worker has a row in the table ``workers``, which tells the others, its *peers*, what code it has. To *publish*
+something is to write it to that row. The store's `Liveness` says which workers are alive, and its `revision` changes
+when the workers may have changed. Heartbeats do not decide that; they only show that a worker is not blocked.
 
-The periodic check in this module also drives the worker's other housekeeping: deployed limits, declared schedules,
-alerts, leftover parts and the detection of starved runs.
+- To *join* is to register: `Membership.join` adds a row, whose key identifies the worker from then on.
+- To *reap* a worker is to mark its row as ended, and release its runs and the slots of its limited steps. Any process
+  does this when it finds a dead worker, and a worker that leaves reaps itself.
+- To *evict* a worker is to reap it on an operator's request, even if it is alive. The evicted worker abandons its
+  attempts, and joins again under a new key.
+
+The periodic check, `_check_once`, also drives the worker's other housekeeping, each part in its own file here: deployed
+limits, declared schedules, alerts, leftover parts and the detection of starved runs.
 """
 
 from __future__ import annotations
@@ -127,16 +132,20 @@ class Membership:
         worker_id = self.worker_id = self._worker.ids.run_id(self._clock.now())
         name = f"{socket.gethostname()}:{os.getpid()}"
         self._definitions = own_definitions(self._worker)
+        # The JSON of the columns ``workflows`` and ``accepts``; see `versions.py`.
         names, accepts = worker_columns(
             self._definitions, self._worker.claimer.selected, pauses=self._applied_pauses_version
         )
         now = self._last_heartbeat_at = self._clock.now()
+        # A thread is abandoned if its step was given up, but it still executes.
         abandoned = self._reported_abandoned_threads = len(self._worker.threads.abandoned_step_by_future)
         capacity = self._report_capacity()
 
         def register(transaction: Transaction) -> int:
             self._leftover_parts.begin(transaction)
+            # This deletes old rows of ended workers.
             transaction.execute("forget_workers")
+            # `now` is both the start and the first heartbeat.
             key = int(scalar(transaction.rows("add_worker", worker_id, name, now, now, names)))
             transaction.execute("describe_worker", key, names, accepts)
             if self._worker.queues is not None:
@@ -154,6 +163,7 @@ class Membership:
         try:
             self._worker.key = await self._writer.execute(register)
             self._store.owned.set_worker(self._worker.key)
+            # This makes `_refresh_workers` read the workers.
             self._revision = None
             # After an eviction, the slots that steps still hold must move to the new row before those of the old row
             # are freed.
@@ -166,6 +176,7 @@ class Membership:
         except BaseException:
             self._unregister()  # Another try registers a new worker.
             raise
+        # This stores which arguments of the workflows must be redacted.
         publish_secrets(self._worker)
         self._worker.accepts_runs = True
         self._worker.parent_clocks.correct_all()
@@ -201,6 +212,7 @@ class Membership:
 
     def on_notification(self) -> None:
         """After another process's commit, look for changed pauses, and check the workers if they changed."""
+        # On SQLite, the store says that the pauses or this worker's status may have changed.
         if self._store.is_local and self._store.worker_status_check.is_due:
             self._notice_pauses()
         if self._store.liveness.revision != self._revision and self._worker.accepts_runs and not self._stopped:
@@ -215,6 +227,7 @@ class Membership:
     async def _check_once(self) -> None:
         """Send a heartbeat, reap dead workers, do the periodic housekeeping, and schedule the next check."""
         try:
+            # This raises if SQLite's files were deleted or replaced.
             self._store.check_file()
             self._send_heartbeat()
             self._publish_workflows()
@@ -263,6 +276,7 @@ class Membership:
 
     def _publish_workflows(self) -> None:
         """Publish the workflows that were defined since the last check, and look for runs that waited for them."""
+        # The cache computes the definitions again if the known workflows or these two arguments have changed.
         definitions = self._current_definitions.get(self._worker.stores_schedules, self._worker.claimer.selected)
         if definitions != self._definitions:
             self._definitions = definitions
@@ -291,10 +305,11 @@ class Membership:
             self._publish_description()
 
     def _notice_pauses(self) -> None:
-        """Make `Claimer` read the pauses if they may have changed, since an idle worker commits nothing that would.
+        """Make `Claimer` read the pauses of queues and workflows if they may have changed.
 
-        On SQLite, comparing them first is cheap. On a server, this is called only when `Liveness.revision` has changed,
-        which a pause or its end causes.
+        `Claimer` reads them only in a commit, and an idle worker makes none. If they have changed, it calls
+        `_apply_pauses`. On SQLite, comparing them first is cheap. On a server, this is called only when
+        `Liveness.revision` has changed, which a pause or its end causes.
         """
         with self._worker.errors.guard("cannot read which queues and workflows are paused"):
             if (
@@ -304,7 +319,7 @@ class Membership:
                 self._worker.claimer.reread_pauses()
 
     def _write(self, query: str, *values: int | str) -> None:
-        """Queue a named query that updates this worker's row, without waiting for the commit."""
+        """Queue a named query on this worker's row, with the row's key as its first argument. Do not wait for it."""
         key = self._worker.key
         self._writer.put(FunctionOperation(lambda transaction: transaction.execute(query, key, *values)))
 
@@ -338,6 +353,7 @@ class Membership:
             self._peer_facts = peer_facts
             previous_versions = self._worker.claimer.other_source_versions
             self._worker.claimer.on_peers_changed([peer for peer in peers if peer.takes_runs(now)])
+            # The call above has replaced this set of the peers' differing code.
             if previous_versions != self._worker.claimer.other_source_versions:
                 wake_for_messages(self._worker)
             self._warn_of_name_clashes(peers)
@@ -462,9 +478,11 @@ async def evict(store: Store, writer: Writer, readers: ReaderPool, worker_id: st
     actor = acting.get()
 
     def reap_evicted(transaction: Transaction) -> int:
+        # A request that is sent again with the same ``Idempotency-Key`` must not evict twice.
         transaction.check_reply_key(actor)
         count = reap(transaction, key, seen_at, "evicted")
         store.worker_status_check.request()  # The evicted worker may be this process's own, which has to notice.
+        # None: the audit record is about no run.
         transaction.audit("worker.evict", actor, None, {"worker": full_id, "runs": count}, by=by)
         return count
 
@@ -493,6 +511,7 @@ def reap(transaction: Transaction, key: int, last_seen: int, status: str) -> int
     def release(transaction: Transaction, run_key: int) -> None:
         last_event_at = next(iter(transaction.keys("last_at", run_key)), _NEVER_SEEN)
         last_worked_at = max(last_seen, last_event_at)
+        # The unused request key is for the attention request that holds a run which has killed too many workers.
         transaction.try_apply(run_key, c.WorkerDied(key, last_worked_at, transaction.next_request_key(), was_stopping))
 
     transaction.preload(owned_keys)

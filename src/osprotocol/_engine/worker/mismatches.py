@@ -2,8 +2,12 @@
 
 A *patch* is a call of `ctx.patched(name)`, which chooses between old and new code. A run without a record of the patch
 normally took the old code. But if the new code was first deployed without `ctx.patched`, the run took the new code and
-recorded no patch; that is a *late* patch. A replay check tries both ways, without any effects, and reports which
-patches it had to *assume* to match the journal. The worker keeps its claim during the check.
+recorded no patch; that is a *late* patch.
+
+A *replay check* (`_runtime/replay_check.py`) replays the journal without any effects, and tries both ways. Its result
+is a *trial*: `assumed` has the names of the patches that it had to take as late, and `differences` is empty if the code
+then matches. `Worker` calls `resolve_mismatch` when a pass meets a difference, and `find_earlier_patches` while it
+loads a journal. The worker keeps its claim during both.
 """
 
 from __future__ import annotations
@@ -28,8 +32,10 @@ from osprotocol.errors import StoreError
 async def resolve_mismatch(attempt: Attempt, difference: Difference) -> None:
     """Run a replay check for an attempt that has met a difference, and release or stop its run.
 
-    If the code matches once some records about patches are added, these are written, and the run is released for
-    another pass. Otherwise the run is stopped for the difference.
+    - If the code matches with late patches, these are recorded, and the run is released for another pass.
+    - If it matches without any, and may replace the differing record (`Difference.may_replace`), `OldCode` markers are
+      recorded instead. They confirm that the run took the old code, so that the next pass does not need this check.
+    - If it does not match, or there is nothing to record, the run is stopped for the difference.
     """
     claim = attempt.claim
     try:
@@ -38,13 +44,12 @@ async def resolve_mismatch(attempt: Attempt, difference: Difference) -> None:
     except StoreError:
         claim.release()
         return
-    # `may_replace` says that this code may replace the differing record. If no late patch explains the difference,
-    # markers confirm that the run took the old code, so that the next pass does not need this check.
     keeps_old_code = difference.may_replace and not trial.assumed
     entries = tuple(_old_code_markers(attempt) if keeps_old_code else _assumed_patches(attempt, trial))
 
     def record_patches(transaction: Transaction) -> None:
         transaction.apply(claim.key, c.Record(claim.epoch, entries))
+        # Release the run, and let any worker claim it again, including this one.
         claim.hand_over(transaction, to_others=False)
 
     if entries and not trial.differences:
@@ -55,23 +60,25 @@ async def resolve_mismatch(attempt: Attempt, difference: Difference) -> None:
 
 def _assumed_patches(attempt: Attempt, trial: ReplayTrial) -> Iterator[c.Entry]:
     """Yield a record for each patch that the replay check assumed and that the journal lacks."""
-    for position, name in trial.history.patches:
-        if name in trial.assumed and (position, name) not in attempt.history.patches:
-            yield c.Entry(PATCH, position, name)
+    for position, patch_name in trial.history.patches:
+        if patch_name in trial.assumed and (position, patch_name) not in attempt.history.patches:
+            yield c.Entry(PATCH, position, patch_name)
 
 
 def _old_code_markers(attempt: Attempt) -> Iterator[c.Entry]:
     """Yield a marker for each patch whose old code this pass took, unless the journal has that marker."""
-    for name, position in attempt.cursor.declined_patches.items():
-        if not attempt.history.markers.has(position, OldCode(name)):
-            yield c.Entry(PATCH, position, OldCode(name).name)
+    # A patch is declined if `ctx.patched` has answered False in this pass.
+    for patch_name, position in attempt.cursor.declined_patches.items():
+        if not attempt.history.markers.has(position, OldCode(patch_name)):
+            yield c.Entry(PATCH, position, OldCode(patch_name).name)
 
 
 async def find_earlier_patches(attempt: Attempt) -> None:
     """Before a retry with changed code begins, find the late patches whose new code the failed attempt took.
 
     The failed attempt is replayed with the present code. If it matches, the assumed patches are noted in the history of
-    the retry.
+    the retry, in memory only. This is called for every journal that `catch_up` loads, and returns at once unless the
+    run is such a retry and its code uses patches.
 
     Raises:
         StoreError: a journal cannot be read.

@@ -1,9 +1,15 @@
 """Corrects the clocks of parent runs for the time in which their children were paused or they had no worker.
 
-A *plain* timeout counts only the time on a run's *active clock*. That clock runs while the run waits for *moving*
-children, those that are not ``awaiting``. It should stop while all of these are paused, and during *downtime*, when no
-worker could execute the run. The parent's own row shows neither, so this module reads the children and the history of
-workers, and sends the command `CorrectClock`. The clock itself is in `_lifecycle/active_clock.py`.
+A *plain* timeout counts only the time on a run's *active clock* (`_lifecycle/active_clock.py`). That clock runs while
+the run waits for *moving* children, those that are not ``awaiting``. It should stop while all of these are paused, and
+during *downtime*, when no worker could execute the run. The parent's own row shows neither, so this module reads the
+facts and sends the command `CorrectClock`. A run is *timed* if it or an ancestor has a plain timeout.
+
+- `on_commit`, which the engine calls after each commit, corrects only for paused children.
+- `correct_all`, when a worker joins or the pauses change, corrects for both.
+- `confirm_timeout`, just before a worker applies a timeout, corrects for both.
+
+Downtime is the gaps between the *lifetimes* of the workers that could execute the run; see `_engine/runs/downtime.py`.
 """
 
 from __future__ import annotations
@@ -37,7 +43,7 @@ class ParentClocks:
     the later one sees both. A correction is such a commit too. That is how a pause of the grandchildren travels up to
     the run with the timeout.
 
-    Survives a crash: each worker that joins corrects all parents.
+    A correction that a crash has lost is made up for, because each worker that joins corrects all parents.
     """
 
     def __init__(self, host: Host) -> None:
@@ -86,16 +92,20 @@ class ParentClocks:
         """
 
         def confirm(transaction: Transaction) -> bool:
+            # `expect_read` only announces a query, so that it can share a round trip.
             transaction.expect_read("worker_history")
             lifetimes, now = lifetimes_in(transaction.rows("worker_history")), transaction.now
             _correct_clock(transaction, key, lifetimes)
             state = transaction.state(key)
             workers = workers_for(state, lifetimes, transaction.state_if_any)
+            # Certain downtime is off the clock by now. This also supposes that workers without recent proof of life are
+            # dead.
             possible_downtimes = downtimes_of(workers, now, self._host.store.liveness.is_surely_alive)
             due_at = timeout_at(state)
             return due_at is not None and due_at + counted_downtime_us(state, possible_downtimes, now) <= now
 
         with suppress(StoreError):  # The writer has logged the error.
+            # `confirm` changes nothing outside the transaction, so the store may give it dry runs.
             return await self._host.writer.execute(confirm, is_pure=True)
         return False
 
@@ -153,12 +163,14 @@ def _are_children_paused(transaction: Transaction, parent: RunState) -> bool:
         # This transaction changes a child, and the queries cannot see that yet. So the answer stays as it is, and
         # `on_commit` queues another correction.
         return parent.children_paused_at is not None
+    # The query sees only the pauses of single runs. Those of queues and workflows are checked below.
     if not transaction.rows("any_unpaused_child", parent.key):
         return True
     pauses = Pauses(scalar(transaction.rows("pauses")))
     if not pauses:
         return False
     transaction.expect_read("living_workers")
+    # The query returns one child for each workflow and queue, which stands for the others.
     children = map(transaction.state, transaction.keys("unpaused_children", parent.key))
     queue_by_workflow = declared_queues(transaction.rows("living_workers"))
     return all(pauses.find_paused(child, transaction.state_if_any, queue_by_workflow.get) for child in children)

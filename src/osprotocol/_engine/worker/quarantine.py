@@ -7,7 +7,7 @@ such a run to `Quarantine.hold`:
 2. A graceful cancel closes that request, and makes the run ready for its cleanup.
 3. The claim fails again, and `hold` is called again. It sees the cancelled request, and ends the run without a cleanup.
 
-A run that was cancelled before its damage was found also gets the request, and ends once that request is cancelled.
+A run that was already cancelling when its damage was found gets the request too.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ def _open_attention(transaction: Transaction, run_key: int, problem: str) -> Non
     requests = [] if state.cancel == "none" else transaction.requests(run_key)
     # A cancel has closed the earlier request about the damage. No cleanup can run, so the run ends at once.
     if any(request.payload == payload and request.status == "cancelled" for request in requests):
-        # The text is stored as the actor of the cancel, but only if the run has none yet.
+        # The text is the actor of this cancel. The run keeps the actor of the earlier one.
         transaction.apply(run_key, c.Cancel("damaged journal", graceful=False))
         transaction.keep_staged()
         return

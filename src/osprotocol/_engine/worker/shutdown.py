@@ -1,11 +1,14 @@
 """`Shutdown`, which stops a worker gracefully and hands its runs over to other workers.
 
-The worker claims no more runs and starts no more steps, and parks each run once its steps have ended. Steps that are
-still executing at the end of the *grace period* are *given up*, and will execute again elsewhere.
+1. `begin`: the worker claims no more runs and starts no more steps, and parks each run once its steps have ended.
+2. `finish` waits until the end of the *grace period*. Steps that are still executing then are *given up*, and will
+   execute again elsewhere. The remaining work gets a last moment, and the pools are closed.
+3. `close_store` comes last, after the engine has closed its other parts.
 
 Python cannot stop a thread, so a step that was given up could overlap with its retry. If osprotocol ends the process
-itself (`process_exit.is_ours`), as in `osp`, the worker prevents that by keeping such runs until the process exits.
-Otherwise it releases them at once.
+itself (`process_exit.is_ours`), as in `osp`, the worker prevents that by *keeping* such runs until the process exits.
+Otherwise it releases them at once. `process_exit` (`_foundation/exit.py`) calls its `program_killers` and `releases` at
+that exit.
 """
 
 from __future__ import annotations
@@ -30,12 +33,12 @@ _log = logging.getLogger("osprotocol")
 
 
 class Shutdown:
-    """Stops a worker, without cancelling any run. The engine calls `begin`, `finish` and `close_store` in order.
+    """Stops a worker, without cancelling any run. `finish` calls `begin`, so an earlier call is optional.
 
     Attributes:
         grace_s: the time that running steps have to finish.
         keeps_runs: whether the worker keeps runs until the process ends, because their steps were still executing at
-            the deadline.
+            the deadline. The engine then does not call `Membership.leave`, which would release them.
     """
 
     def __init__(self, worker: Worker, grace_s: float) -> None:
@@ -70,9 +73,11 @@ class Shutdown:
         worker = self._worker
         if self._deadline_s is None:
             self._deadline_s = loop_s(worker.loop) + self.grace_s
+            # An unresponsive database must not hold up the shutdown beyond the grace period.
             worker.store.set_close_timeout(self.grace_s)
         worker.accepts_runs = False
         worker.park_runs()
+        # Idle step processes end now, and the others after their call.
         worker.processes.drain()
 
     async def finish(self) -> None:
@@ -97,12 +102,15 @@ class Shutdown:
             self._record_stop()
         await worker.wait_until_idle(self.remaining_s)
         await worker.processes.stop_steps_of(
-            [attempt.barrier for attempt in worker.attempts.values()], _PROCESS_CLEANUP_S
+            # The process pool knows an attempt by its barrier.
+            [attempt.barrier for attempt in worker.attempts.values()],
+            _PROCESS_CLEANUP_S,
         )
 
     async def _clean_up(self) -> None:
         """Give the background tasks and the remaining branches a last moment, and close the worker's pools."""
         worker = self._worker
+        # The deadline moves if too little time remains. The engine reads it afterwards, to wait for callbacks.
         self._deadline_s = loop_s(worker.loop) + max(self.remaining_s, _FINAL_CLEANUP_S)
         while worker.tasks.pending and self.remaining_s:
             await asyncio.wait(worker.tasks.pending, timeout=self.remaining_s)
@@ -143,6 +151,8 @@ class Shutdown:
                 names,
             )
         # Async steps count too, because they may have started a thread, which only the end of the process stops.
+        # `step.run` is the `Claim` of the step's run. A run's `abandoned_step` was stopped earlier, but still has a
+        # thread.
         executing_claims = {step.run for step in worker.running.steps}
         executing_claims.update(
             attempt.claim for attempt in worker.attempts.values() if attempt.claim.state.abandoned_step is not None
@@ -150,6 +160,7 @@ class Shutdown:
         self.keeps_runs = process_exit.is_ours and bool(executing_claims)
         for attempt in list(worker.attempts.values()):
             if self.keeps_runs and attempt.claim in executing_claims:
+                # Unwind the code, without the command that would release the run.
                 attempt.eviction.leave(None)
             else:
                 attempt.eviction.park_now()

@@ -1,10 +1,15 @@
 """Detects runs that cannot continue because the steps that wait for them hold all that they need.
 
 For example, a worker has ten threads, and ten sync tasks each start another sync task and block on its result. The new
-tasks never get a thread. The same can happen with step processes and with the worker's concurrency slots. Deadlocks on
-the slots of a step's limit are found by `AwaitingSlots`, and included in the result.
+tasks never get a thread, and all twenty runs are *starved*. The same can happen with step processes and with the
+worker's concurrency slots; these three are the *resources*. A wait is reported if all of this holds:
 
-The detector only reports; it frees nothing. `Membership` calls it in each periodic check.
+1. Steps that wait for other runs (`RunningStep.awaited`) use up a resource entirely.
+2. That has lasted for `_REPORT_AFTER_S`.
+3. The awaited run, or a descendant of it, needs this worker in order to continue.
+
+Deadlocks on the slots of a step's ``limit=`` are found by `AwaitingSlots` (`awaiting_slots.py`), and included in the
+result. The detector only reports; it frees nothing. `Membership` calls `check` in each periodic check.
 """
 
 from __future__ import annotations
@@ -57,6 +62,7 @@ class StarvationDetector:
 
     async def check(self) -> bool:
         """Update `reason_by_run`, and return whether it has changed. Log a warning when runs first become stuck."""
+        # Both results are dicts of reasons by run id.
         current = await self._find_starved_runs() | await self._awaiting_slots.check(_REPORT_AFTER_S)
         previous, self.reason_by_run = self.reason_by_run, current
         if current and not previous:
@@ -95,8 +101,10 @@ class StarvationDetector:
         worker = self._worker
         waiting = [step for step in worker.running.steps if step.awaited]
         for resource, slots in (("threads", worker.threads.slots), ("step processes", worker.processes.slots)):
+            # `step.slots` is the pool in which the step executes.
             if len(steps := [step for step in waiting if step.slots is slots]) >= slots.size:
                 yield resource, steps
+        # A run takes one concurrency slot, however many of its steps wait.
         if len({step.run for step in waiting}) >= worker.concurrency:
             yield "slots (--concurrency)", waiting
 
@@ -115,7 +123,7 @@ class StarvationDetector:
                 return True
             if run.children_moving:  # the number of unfinished children that are not awaiting a person
                 children = reader.rows("awaited_children", (run.key,))[: _MAX_DESCENDANTS - len(runs)]
-                runs += [reader.load(key) for (key,) in children]
+                runs += [reader.load(child_key) for (child_key,) in children]
         return False
 
 

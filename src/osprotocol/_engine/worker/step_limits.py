@@ -1,9 +1,17 @@
 """Acquires and releases the slots that a worker's steps need under their ``limit=``.
 
 All workers share a step's limit through the database. A try holds a *slot* while it executes, and otherwise waits in
-the limit's *queue*; the rules are in `_engine/runs/step_admission.py`. A slot belongs to the worker and not to the
-run's claim, because a thread can outlast its run. It ends when the try releases it or the worker is reaped. This module
-remembers the worker's slots, so that it can store them again if the database loses them.
+the limit's *queue*. The rules are in `_engine/runs/step_admission.py`; this module only queues its functions for the
+writer. `_runtime/operations/steps/limit.py` calls it for each try:
+
+1. `ask` requests a slot. Without one, the try joins the queue.
+2. When it is the try's turn, capacity is *reserved* for it, and it is *woken* to `ask` again. If it cannot begin,
+   `step_aside` passes the reservation on. If it no longer needs a slot, it calls `leave`.
+3. `release` frees the slot after the try.
+
+A slot belongs to the worker and not to the run's claim, because a thread can outlast its run. It ends with `release`,
+or when the worker is found dead or stops. The worker remembers its slots, so that `resync_slots` can store them again
+if the database loses them.
 """
 
 from __future__ import annotations
@@ -69,8 +77,10 @@ class StepLimits:
                 self.is_held_by_slot[slot] = True
             on_answer(operation.result)
 
+        # An unseen write is ordered with the attempt's other writes, but no effect of the code waits for it.
         write_buffer.transact_unseen(partial(step_admission.try_acquire, slot=slot), answered)
         self.is_held_by_slot[slot] = False
+        # The limit has a rate, for which the start of each try is stored.
         if call.quota.starts is not None:
             self._trim_starts()
         return slot
@@ -121,6 +131,7 @@ class StepLimits:
         """
         if worker_key is None or not self._request_count:
             return
+        # A slot whose request is still being committed must not be freed, but need not be stored again either.
         kept_keys = {slot.key for slot in self.is_held_by_slot}
         held_slots = [slot for slot, is_held in self.is_held_by_slot.items() if is_held]
 
@@ -134,8 +145,9 @@ class StepLimits:
     def recheck_queues(self, after: str = "") -> None:
         """Wake the first try in each queue whose limit this process does not declare in the same way.
 
-        A deploy may have changed or removed the limit, which a try finds out only by requesting its slot again. The
-        queues are handled in batches, beginning after the name `after`.
+        A deploy may have changed or removed the limit, which a try finds out only by requesting its slot again.
+        `Membership` calls this when workers join or leave. The queues are handled in batches, beginning after the name
+        `after`.
         """
 
         def continue_after(last_queue: str | None) -> None:

@@ -1,13 +1,18 @@
 """Kills the subprocesses of the steps that a worker gives up at shutdown.
 
 A step that outlasts the grace period executes again on another worker. If it had started ``ffmpeg``, for example, that
-program would outlive this process and run beside the retry. `Shutdown` uses this module only on Linux, and only in a
-process that osprotocol ends itself.
+program would outlive this process and run beside the retry. `Shutdown` (`shutdown.py`) uses this module only on Linux,
+and only in a process that osprotocol ends itself.
 
-Nothing records which step started a subprocess, so this is a guess from ``/proc``. A process is killed if it descends
-from this one, is in the same session, and started after the oldest unfinished step began. Processes that existed before
-the worker, and direct children of finished sync steps, are spared. A wrong guess can kill a process that a finished
-async step meant to leave running; ``start_new_session=True`` prevents that.
+Nothing records which step started a subprocess, so this is a guess from ``/proc``. A process is killed, with its
+descendants, if all of this holds:
+
+- It is in this process's session, and started after the oldest unfinished step began.
+- It is a child of this process, or an *orphan* (its parent has ended) that was seen earlier or has `_MARKER_VARIABLE`.
+- It is not *spared*: it did not exist before the worker, and is no direct child of a finished sync step.
+
+A wrong guess can kill a process that a finished async step meant to leave running; ``start_new_session=True`` prevents
+that. Start times are compared in seconds of the system's uptime, as ``/proc`` has them.
 """
 
 from __future__ import annotations
@@ -86,10 +91,11 @@ class StepSubprocesses:
             offset_s = uptime_s - self._worker.clock.now() / US_PER_S - _TOLERANCE_S
             self._since_s = min(self._since_s, oldest_step.started_at / US_PER_S + offset_s)
             self._spare_children_of_finished_steps(offset_s)
+            # Only the side effect is needed here: it fills `_seen`.
             self._find_and_remember()
 
     def _spare_children_of_finished_steps(self, offset_s: float) -> None:
-        """Spare each child that a step thread started before its current step, or that an idle thread started.
+        """Spare each process that a thread of the pool started for a step that has finished.
 
         Linux lists the children of each thread. Adding `offset_s` converts the worker's clock to the system's uptime.
         """
@@ -112,8 +118,10 @@ class StepSubprocesses:
         The process must end right afterwards, because any thread that tries to start a subprocess then blocks forever.
         """
         self.remember()
+        # No step was given up, or ``/proc`` cannot be read.
         if self._since_s == inf:
             return
+        # The hook comes first, so that no step can replace a subprocess that is killed below.
         sys.addaudithook(_block_spawning_thread)
         for _ in range(_KILL_ROUNDS):
             if not (pids := self._find_and_remember()):
@@ -172,6 +180,7 @@ def _session_members() -> dict[int, _Process]:
         with suppress(OSError, IndexError):  # The process may have just ended.
             # The program's name is in parentheses, and may itself contain spaces and parentheses.
             fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
+            # Z and X are the states of dead processes. The start time is in clock ticks.
             if fields[_STATE] not in (b"Z", b"X") and int(fields[_SESSION]) == session:
                 members[int(pid)] = _Process(int(fields[_PARENT]), int(fields[_START_TIME]) / os.sysconf("SC_CLK_TCK"))
     return members

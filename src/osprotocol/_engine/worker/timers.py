@@ -2,10 +2,14 @@
 
 Due times are stored in the database, so a worker needs only one timer in memory, set to the earliest of them. When that
 fires, a *sweep* handles a batch of due *items* in one transaction, and finds out when to sweep next. An item is a run,
-given by its key, or a schedule, given by its name. Every worker sweeps the whole database.
+given by its key, or a schedule, given by its name. Every worker sweeps the whole database. Between sweeps,
+`ChangeRouter` reports each new due time with `wake_by`.
 
-A sweep cannot handle the timeout of a claimed run, on which only the run's worker decides. Until that worker has done
-so, the run stays due, and is called *undecided*.
+To fire a run's timer is to apply the command `TimerDue`. That cannot handle the timeout of a claimed run, on which only
+the run's worker decides (`Worker.on_timer_due`). Two kinds of item stay due, and could fill every batch:
+
+- An *undecided* run waits for that decision. After a full batch, sweeps skip it until it has a newer event.
+- A *postponed* item has failed, or its worker may have died. Sweeps skip it for a while.
 """
 
 from __future__ import annotations
@@ -87,15 +91,14 @@ class _TimerOutcome(NamedTuple):
 class DueTimers:
     """One timer for the whole database, set to the earliest due instant.
 
-    No item may block the others. An item that fails is postponed. And the worker of an undecided run may be slow or
-    frozen, so the sweeps that follow a full batch skip such runs while they are unchanged. Otherwise those runs could
-    fill every batch, and later timers would never fire.
-
     `sweep` queues `_fire_due` for the writer, and `_on_sweep_done` sets the timer again after the commit. In between,
     `_is_sweeping` is set, and `wake_by` only notes its instant in `_requested_at`.
 
+    No item may block the others. An item that raises is postponed at once. If an item instead makes the whole commit
+    fail, the batch shrinks to one and doubles with each success, until that item fails alone and is postponed.
+
     Args:
-        on_deleted: called after each batch of deletions of runs whose ``keep`` has passed.
+        on_deleted: called after each batch of deletions of runs whose ``keep`` (their retention time) has passed.
     """
 
     def __init__(self, worker: Worker, on_deleted: Callable[[], None]) -> None:
@@ -152,6 +155,7 @@ class DueTimers:
     def _fire_due(self, transaction: Transaction) -> _SweepResult:
         """Fire a batch of due timers and schedules in a transaction, and work out when to sweep next."""
         now = transaction.now
+        # The store may repeat this function, so each call begins anew.
         self._items = []
         self._data_errors = transaction.data_errors
         self._retry_at_by_item = {item: at for item, at in self._retry_at_by_item.items() if at > now}
@@ -162,7 +166,9 @@ class DueTimers:
         # The instants at which another sweep is needed. Any of them may be None.
         upcoming = [due.timer_at, due.expires_at, *self._further_timers(transaction)]
         if due.step_limit_at is not None:
+            # This handles the step limits that are due, and returns when to look at them again.
             upcoming.append(step_admission.open_due(transaction, due.step_limit_at))
+        # This starts the runs of the due schedules that `_take_schedule` accepts, and returns the next tick.
         tick_at = schedules.start_due(transaction, self._worker.starts, self._writer.errors, self._take_schedule)
 
         upcoming += [tick_at, *self._retry_at_by_item.values()]
@@ -181,11 +187,13 @@ class DueTimers:
         postponed = self._retry_at_by_item
         # The query also returns the runs that are skipped below, so it must return that many more.
         limit = self._batch_size + len(postponed) + len(self._undecided_event_by_key)
+        # A run that another worker owns is returned only once it has been due for `_OWNER_GRACE_US`.
         rows = transaction.rows("due_runs", now, self._worker.key, now - _OWNER_GRACE_US, limit)
         # A row is a run's key and last event. An undecided run is skipped only while it has no newer event.
         skipped = {key for key, event in rows if self._undecided_event_by_key.get(key) == event}
         candidates = [key for key, _ in rows if key not in skipped]
         [(timer_at, expires_at, delete_at, step_limit_at)] = transaction.rows("next_due", now)
+        # The expiry of a run that has not begun is not in the column ``due_at``, and has its own query.
         if expires_at is not None and expires_at <= now:
             expiring = transaction.rows("expiring_runs", now, limit)
             candidates += [key for key, at in expiring if at <= now]
@@ -232,6 +240,7 @@ class DueTimers:
                 # A write would announce the due timer again, and so start the next sweep at once.
                 return _TimerOutcome(is_ours)
             new_state = transaction.apply(key, c.TimerDue()).state
+            # The timer has cut off the cleanup of a cancelled run, which must be reported.
             if state.cancel_deadline and cleanup_problem(new_state):
                 cleanups.report_unfinished(transaction, [new_state])
         has_failed = len(transaction.item_errors) > earlier_error_count  # `isolated` adds what it has caught.
@@ -322,6 +331,7 @@ def _is_left_to_its_worker(state: RunState, now: int) -> bool:
     """Return whether a claimed run is due only for its timeout, on which only its worker decides."""
     if state.owner is None:
         return False
+    # `decide` is pure, so this only tries out whether the command would change anything.
     decision = decide(state, c.TimerDue(), now)
     return not decision.events and decision.state.due_at == state.due_at
 

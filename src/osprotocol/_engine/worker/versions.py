@@ -1,12 +1,14 @@
 """Publishes which code a worker has, and resumes the runs that were waiting for new code.
 
-During a deploy, old and new code share one database. Each worker lists its workflows in its row, so that a run that
-does not match the code here can be left to another worker; `_runtime/peers.py` reads those rows. A workflow's *code*
-is its declared version, or else a digest of its source.
+During a deploy, old and new code share one database. A workflow's *code* is its declared version, or else a digest of
+its source. `Membership` calls these functions when the worker registers, and when more workflows are defined:
 
-If one code cannot continue a run, every other code tries it once. The live workers try before the run is *stopped* with
-an attention request, and a worker that joins later tries through `resume_stopped_runs`. `Membership` calls this module
-when the worker registers, and when more workflows are defined.
+- `own_definitions` and `worker_columns` describe the worker's workflows for its row, so that a run that does not match
+  the code here can be left to another worker. `_runtime/peers.py` reads those rows, and explains `Definition`.
+- `publish_secrets` stores which arguments must be redacted.
+- `resume_stopped_runs` lets this worker's code try the *stopped* runs. No live worker's code matched such a run, so an
+  attention request holds it, and lists the codes that were *tried*. Every other code gets one try.
+- `wake_for_messages` wakes the parked runs whose unread messages this code may read.
 """
 
 from __future__ import annotations
@@ -37,6 +39,7 @@ def own_definitions(worker: Worker) -> dict[str, Definition]:
 
 
 def _definition_of(worker: Worker, workflow: Workflow[..., Any]) -> Definition:
+    # The names of the workflows that the worker was told to execute; None for all.
     selected = worker.claimer.selected
     name, package = origin_of(workflow.function)
     return Definition(
@@ -102,31 +105,34 @@ def resume_stopped_runs(worker: Worker) -> None:
     definitions, selected, queues = own_definitions(worker), worker.claimer.selected, worker.queues
 
     def resume(transaction: Transaction, untried: _UntriedRun) -> bool:
-        key, code = untried
-        with transaction.isolated(f"cannot continue the stopped run in row {key}"):
-            if selected is None or is_selected(transaction.state(key), selected, transaction.state_if_any):
-                transaction.apply(key, c.TryNewCode(code))
+        run_key, code = untried
+        with transaction.isolated(f"cannot continue the stopped run in row {run_key}"):
+            if selected is None or is_selected(transaction.state(run_key), selected, transaction.state_if_any):
+                # This cancels the attention request, so that the run can be claimed again.
+                transaction.apply(run_key, c.TryNewCode(code))
                 return True
         return False
 
     def resume_some(transaction: Transaction) -> bool:
         """Resume one batch of runs, and return whether more remain."""
         untried = []
-        for key, workflow, queue, payload in transaction.rows("stopped_runs"):
+        for run_key, workflow, queue, payload in transaction.rows("stopped_runs"):
             definition = definitions.get(workflow)
             if definition is None:
                 continue
             if queues is not None and (queue or definition.queue) not in queues:
                 continue
-            with transaction.isolated(f"cannot continue the stopped run in row {key}"):
+            with transaction.isolated(f"cannot continue the stopped run in row {run_key}"):
                 detail = decode(payload)
-                # If the run's input did not match, changed types of the parameters count as new code too.
+                # The payload's "key" says where the mismatch was. If it was in the run's input, changed types of the
+                # parameters count as new code too.
                 code = definition.input_code if detail.get("key") == INPUT_KEY else definition.code
                 # A request without a list of tried codes is about another problem, so its run stays stopped.
                 tried = tried_codes(detail)
                 if tried and code not in tried:
-                    untried.append(_UntriedRun(key, code))
-        # A batch that resumes no run is passed over. The next commit would find the same batch again.
+                    untried.append(_UntriedRun(run_key, code))
+        # Each commit stops after the first batch that resumes a run, and `on_done` then begins again. A batch that
+        # resumes none is passed over, because the next commit would find the same batch again.
         for first in range(0, len(untried), _BATCH_SIZE):
             if any(transaction.for_each(resume, untried[first : first + _BATCH_SIZE])):
                 return first + _BATCH_SIZE < len(untried)
@@ -143,7 +149,8 @@ def resume_stopped_runs(worker: Worker) -> None:
 def wake_for_messages(worker: Worker, after: int = 0) -> None:
     """Wake the runs that older code has parked and that have unread messages, which newer code may read.
 
-    The work is queued for the writer in batches, beginning after the run key `after`.
+    This finds the candidates, and the function of the same name in `_engine/runs/new_code.py` chooses among them. The
+    work is queued for the writer in batches, beginning after the run key `after`.
     """
 
     def wake_some(transaction: Transaction) -> int | None:

@@ -1,8 +1,11 @@
 """Keeps the suspended code of parked runs in memory if replaying them would be slow.
 
 Such a *warm* run is parked in the store like any other, and any worker may claim it. Its attempt stays here as a
-*copy*, which is used only if this worker makes the next claim. Code that waits inside a ``with`` or ``finally`` block,
-or has other pending cleanup, is never kept. So a copy can be evicted at any time without a visible effect.
+*copy*. `Worker` calls `add` when a run is about to park, and `take` if it claims the run again. Otherwise the copy is
+*evicted*: its code is unwound, and the next claim replays the run.
+
+Code that would execute anything while it is unwound, such as a ``finally`` block or the exit of a ``with`` block, is
+never kept (`has_cleanup`). So a copy can be evicted at any time without a visible effect.
 """
 
 from __future__ import annotations
@@ -38,6 +41,7 @@ class _WarmCopy(NamedTuple):
 
 def _estimated_size(attempt: Attempt) -> int:
     """Estimate the bytes that an attempt's history needs."""
+    # `counts.size` is the size of the recorded values.
     return attempt.history.counts.size + attempt.claim.state.chapter_length * _EVENT_BYTES
 
 
@@ -66,7 +70,7 @@ class WarmRuns:
         return (copy.attempt for copy in self.copies.values())
 
     def add(self, attempt: Attempt) -> bool:
-        """Keep an idle attempt if that is worthwhile and safe, and return whether it is kept."""
+        """Keep an idle attempt if that is worthwhile and safe, and return whether it is kept. This may evict others."""
         if not _is_worth_keeping(attempt):
             return False
         # The next claim continues from the last event. Code that has misused its context has to fail instead.
@@ -95,6 +99,7 @@ class WarmRuns:
         """
         attempt = self.copies[claimed.key].attempt
         claim = attempt.claim
+        # Each claim raises the epoch by one, so any other epoch means that the run has moved on without this copy.
         is_next_claim = (claim.id, claim.epoch + 1) == (claimed.id, claimed.epoch)
         if is_next_claim and claim.workflow is workflow and not claim.is_over and attempt.diagnostics.error is None:
             return self._remove(claimed.key)
@@ -114,8 +119,10 @@ class WarmRuns:
     def evict(self, key: int) -> None:
         """Discard the copy of a run, and unwind its code."""
         attempt = self._remove(key)
+        # None: the run is parked already, so no command is needed.
         attempt.eviction.leave(None)
         if attempt.scheduler.branches:
+            # The branches end in the background, and a shutdown waits for them.
             self._spawn(asyncio.wait(list(attempt.scheduler.branches)))
 
     def clear(self) -> None:
