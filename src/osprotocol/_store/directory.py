@@ -196,9 +196,7 @@ def eligibility_of(
     # Then add the people on whose behalf they may answer. That is possible only if a request names its approvers.
     absent: list[str] = []
     if any(request.approvers != "[]" for request in request_list):
-        # `handed` has a request's delegations and reassignments.
-        delegations = [delegation for rule in rules for delegation in rule.handed]
-        delegators = [delegation.by for delegation in delegations if own_facts.key(delegation.to) in people_keys]
+        delegators = _delegators_to(people_keys, rules, own_facts)
         if user is not None:
             absent = [name for (name,) in query("covered_by", user.name, now)]  # those whose deputy the user is
         for name in {*delegators, *absent} - user_by_name.keys():
@@ -209,6 +207,13 @@ def eligibility_of(
         # Old releases only: a user of release 0.1 may have a name that begins with "@", like a group.
         is_at_user=user is not None and is_group(user.name),
     )
+
+
+def _delegators_to(people_keys: set[str], rules: list[Rules], facts: Eligibility) -> list[str]:
+    """Return the names of the people who have handed one of the requests to one of these people."""
+    # `handed` has a request's delegations and reassignments.
+    delegations = [delegation for rule in rules for delegation in rule.handed]
+    return [delegation.by for delegation in delegations if facts.key(delegation.to) in people_keys]
 
 
 def _eligibility_of_users(

@@ -221,19 +221,7 @@ def _redact(value: Any, fully: bool, branches: list[Schema], root: Schema, depth
     if isinstance(value, str):
         return redact_text(value, fully=fully)
     if isinstance(value, Mapping):
-        redacted = {}
-        for name, child in value.items():
-            key = redact_text(str(name))  # A key can be a token too, as in a mapping by token.
-            if fully and is_secret_field(name, child):
-                redacted[key] = MASK
-            else:
-                inner_branches = child_branches(branches, name, root) if branches else branches
-                redacted[key] = _redact(child, fully, inner_branches, root, depth + 1)
-        # A key that was redacted is missing from the new dict.
-        is_unchanged = len(redacted) == len(value) and all(
-            name in redacted and redacted[name] is child for name, child in value.items()
-        )
-        return value if is_unchanged else redacted
+        return _redact_mapping(value, fully, branches, root, depth)
     if isinstance(value, list | tuple):
         items = [
             _redact(child, fully, child_branches(branches, index, root) if branches else branches, root, depth + 1)
@@ -241,6 +229,23 @@ def _redact(value: Any, fully: bool, branches: list[Schema], root: Schema, depth
         ]
         return value if all(new is old for new, old in zip(items, value, strict=True)) else items
     return value
+
+
+def _redact_mapping(value: Mapping[Any, Any], fully: bool, branches: list[Schema], root: Schema, depth: int) -> Any:
+    """Redact the keys and values of a mapping. The arguments and the result are those of `_redact`."""
+    redacted = {}
+    for name, child in value.items():
+        key = redact_text(str(name))  # A key can be a token too, as in a mapping by token.
+        if fully and is_secret_field(name, child):
+            redacted[key] = MASK
+        else:
+            inner_branches = child_branches(branches, name, root) if branches else branches
+            redacted[key] = _redact(child, fully, inner_branches, root, depth + 1)
+    # A key that was redacted is missing from the new dict.
+    is_unchanged = len(redacted) == len(value) and all(
+        name in redacted and redacted[name] is child for name, child in value.items()
+    )
+    return value if is_unchanged else redacted
 
 
 def is_secret_field(name: object, value: Any) -> bool:

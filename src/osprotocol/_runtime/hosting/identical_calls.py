@@ -174,17 +174,26 @@ class CallLabels:
             return own_record or self._find_without_clues()
 
         has_other_work = record_of_turn is not None and not is_similar
-        moved = self._find_moved(caller, turn, subject.exact, has_other_work, is_distinctive=True)  # rule 2
-        if moved is None and not is_similar:  # rule 3
-            # A time of day changes by itself. A date alone may be what tells two calls apart, as in daily reports.
-            timeless_key = f"~{subject.timeless}"
-            moved = self._find_moved(caller, turn, timeless_key, has_other_work, is_distinctive=subject.has_clock)
-        if moved is not None:
+        moved = self._find_by_subject(
+            caller, turn, subject, has_other_work=has_other_work, may_differ_in_time=not is_similar
+        )
+        if moved is not None:  # rules 2 and 3
             return moved
 
         if own_record is not None and (is_similar or self._is_kept(own_record)):  # rule 4
             return own_record
         return None
+
+    def _find_by_subject(
+        self, caller: Lineage, turn: int, subject: Subject, *, has_other_work: bool, may_differ_in_time: bool
+    ) -> IdenticalCall | None:
+        """Return the record that rule 2 of `_find` matches, or else rule 3 if `may_differ_in_time`."""
+        moved = self._find_moved(caller, turn, subject.exact, has_other_work, is_distinctive=True)
+        if moved is not None or not may_differ_in_time:
+            return moved
+        # A time of day changes by itself. A date alone may be what tells two calls apart, as in daily reports.
+        timeless_key = f"~{subject.timeless}"
+        return self._find_moved(caller, turn, timeless_key, has_other_work, is_distinctive=subject.has_clock)
 
     def _find_without_clues(self) -> IdenticalCall | None:
         """Return the first unclaimed record, for a call that has no subject and whose task has no record of its own.

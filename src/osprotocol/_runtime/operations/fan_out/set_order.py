@@ -73,25 +73,8 @@ def journal_order(attempt: Attempt, position: str, fn: Callable[[Any], Any], val
         raise InvalidOptionError("ctx.map", "cannot put a set in order whose objects look the same; pass a list")
     # An ordered set of the indexes of the items that have no branch yet, sorted by digest.
     remaining = dict.fromkeys(sorted(range(len(item_calls)), key=lambda index: item_calls[index].current_digest))
-    indexes_by_digest: dict[str | None, list[int]] = {}
-    for index in remaining:
-        for digest in dict.fromkeys(item_calls[index].digests):
-            indexes_by_digest.setdefault(digest, []).append(index)
-    index_by_branch: dict[int, int] = {}
-    unmatched_by_branch = {}
     # First, give each recorded branch an item with the same digest.
-    for branch_index in range(len(item_calls)):
-        recorded = attempt.history.recorded.get(f"{position}.{branch_index + 1}.1")
-        if recorded is None:
-            continue
-        candidates = [index for index in indexes_by_digest.get(recorded.digest, ()) if index in remaining]
-        if not candidates:
-            unmatched_by_branch[branch_index] = recorded
-            continue
-        # The candidates have equal digests. Prefer the one that the set's own order puts here.
-        chosen = branch_index if branch_index in candidates else candidates[0]
-        index_by_branch[branch_index] = chosen
-        del remaining[chosen]
+    index_by_branch, unmatched_by_branch = _match_by_digest(attempt, position, item_calls, remaining)
     # Then give each other recorded branch the most similar of the remaining items.
     for branch_index, recorded in unmatched_by_branch.items():
         closest = _closest_item(attempt, recorded, {index: item_calls[index] for index in remaining}, branch_index)
@@ -104,6 +87,35 @@ def journal_order(attempt: Attempt, position: str, fn: Callable[[Any], Any], val
         index_by_branch[branch_index] if branch_index in index_by_branch else next(unassigned)
         for branch_index in range(len(item_calls))
     ]
+
+
+def _match_by_digest(
+    attempt: Attempt, position: str, item_calls: list[_ItemCall], remaining: dict[int, None]
+) -> tuple[dict[int, int], dict[int, Recorded]]:
+    """Pair the recorded branches of a map with items of the same digest, and remove those items from `remaining`.
+
+    Returns:
+        The index of the item for each paired branch, and the record of each branch that no item matches.
+    """
+    indexes_by_digest: dict[str | None, list[int]] = {}
+    for index in remaining:
+        for digest in dict.fromkeys(item_calls[index].digests):
+            indexes_by_digest.setdefault(digest, []).append(index)
+    index_by_branch: dict[int, int] = {}
+    unmatched_by_branch = {}
+    for branch_index in range(len(item_calls)):
+        recorded = attempt.history.recorded.get(f"{position}.{branch_index + 1}.1")
+        if recorded is None:
+            continue
+        candidates = [index for index in indexes_by_digest.get(recorded.digest, ()) if index in remaining]
+        if not candidates:
+            unmatched_by_branch[branch_index] = recorded
+            continue
+        # The candidates have equal digests. Prefer the one that the set's own order puts here.
+        chosen = branch_index if branch_index in candidates else candidates[0]
+        index_by_branch[branch_index] = chosen
+        del remaining[chosen]
+    return index_by_branch, unmatched_by_branch
 
 
 def _closest_item(
