@@ -4,8 +4,8 @@
 handlers. Each changes the run through a `Transition`, whose `reply` is what the command's sender gets back.
 
 A request that the run's code has opened has a position. A request without one holds the whole run until it is closed.
-It is either a *gate*, which was opened from outside the code and also pauses the run's descendants, or an *attention
-request*, which asks an operator about a problem.
+It is either an *attention request*, which asks an operator about a problem, or a *gate*, which was opened from outside
+the code or asks for more budget. A gate also pauses the run's descendants.
 """
 
 from __future__ import annotations
