@@ -1,8 +1,8 @@
-"""`SqliteReader`: the `Reader` on a read-only SQLite connection.
+"""`SqliteReader`: the `Reader` (`_store/reader.py`) on a read-only SQLite connection.
 
-The store has one reader for the event loop, and opens more for the threads of the reader pool. Each read holds the
-process's read lock (`FileLocks.reading`), because SQLite's own locks can be lost, and raises SQLite's errors as
-`StoreError`.
+`_sqlite/store.py` has one reader for the event loop, and opens more for the threads of the reader pool. SQLite's errors
+are raised as `StoreError`. Each read holds the process's read lock (`FileLocks.reading` in `locks.py`), because a
+process can lose SQLite's own locks without noticing.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ class SqliteReader(Reader):
                     connection.execute("ROLLBACK")
 
     def rows(self, query: str, arguments: Iterable[object] = ()) -> list[tuple[Any, ...]]:
-        """Return the rows of a named query, or of SQL that a list view built."""
+        """Return the rows of a query. `query` is a name in `QUERIES`, or else SQL that a list view has built."""
         self._check()
         with translate_errors(self.path), self._read_lock():  # `reading`, inlined to save six calls
             try:
@@ -90,9 +90,13 @@ class SqliteReader(Reader):
             from apsw.ext import query_info  # slow to import, and only needed for damaged text
 
             names = [f"c{number}" for number, _ in enumerate(query_info(connection, sql).description)]
-            raw = ", ".join(f"iif(typeof({name}) = 'text', CAST({name} AS BLOB), {name})" for name in names)
+            columns_as_bytes = ", ".join(
+                f"iif(typeof({name}) = 'text', CAST({name} AS BLOB), {name})" for name in names
+            )
             # Only names generated here are interpolated into one of our own queries.
-            rows = connection.execute(f"WITH found ({', '.join(names)}) AS ({sql}) SELECT {raw} FROM found", arguments)  # noqa: S608
+            rows = connection.execute(
+                f"WITH found ({', '.join(names)}) AS ({sql}) SELECT {columns_as_bytes} FROM found", arguments
+            )  # noqa: S608
             return [
                 tuple(cell.decode("utf-8", "replace") if isinstance(cell, bytes) else cell for cell in row)
                 for row in rows
@@ -100,10 +104,14 @@ class SqliteReader(Reader):
 
 
 def load_run(connection: apsw.Connection, key: int) -> RunState | None:
-    """Return the run with that key, including its open requests; None if there is no such run."""
+    """Return the run with the given key, including its open requests; None if there is no such run.
+
+    This is for the store's own connection. It takes no lock and translates no errors.
+    """
     row = connection.execute(QUERIES["load_run"], (key,)).fetchone()
     state = None if row is None else run_of_row(row)
     if state is None or not state.open_requests:
         return state
+    # `open_requests` on the state is only a count. None means that no closed request is wanted in addition.
     rows = connection.execute(QUERIES["open_requests"], (state.key, None))
     return state.replace(requests=tuple(map(RequestState._make, rows)))

@@ -1,8 +1,10 @@
 """Shrinks a SQLite file after a prune, while other processes continue to use it.
 
 Deleting rows only puts their pages on SQLite's free list, and the file keeps its size. A full ``VACUUM`` would block
-all commits until it ends. So the pages are released with incremental vacuum, a limited number in each commit. A file of
-an earlier release lacks that mode, and is rewritten once to turn it on.
+all commits until it ends. So the store's `shrink` calls `release_free_pages`, which releases a limited number of pages
+with incremental vacuum, and is repeated until none are left.
+
+A *checkpoint* here is SQLite's: it copies the write-ahead log into the database file.
 """
 
 from __future__ import annotations
@@ -48,7 +50,7 @@ def release_free_pages(connection: apsw.Connection, path: Path, has_workers: Cal
 
 
 def _rewrite(connection: apsw.Connection, path: Path, has_workers: Callable[[], bool]) -> None:
-    """Rewrite a file of an earlier release with ``VACUUM``, which shrinks it and turns on incremental vacuum.
+    """Old releases only: rewrite a file that lacks incremental vacuum, to shrink it and turn that mode on.
 
     Do nothing if less than a quarter of the file is free, and only warn if the rewrite would block workers too long.
     """
@@ -67,7 +69,7 @@ def _rewrite(connection: apsw.Connection, path: Path, has_workers: Callable[[], 
 
 
 def _truncate(connection: apsw.Connection) -> None:
-    """Try a checkpoint, which is when the file shrinks. If a long read prevents it, a later checkpoint does it."""
+    """Try a checkpoint, because only then does the file shrink. If a long read prevents it, a later one will do."""
     set_busy_timeout(connection, _CHECKPOINT_TIMEOUT_MS)
     try:
         with contextlib.suppress(apsw.BusyError):

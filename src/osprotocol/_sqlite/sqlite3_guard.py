@@ -22,7 +22,7 @@ from osprotocol.errors import SecondLibraryError
 def install_sqlite3_guard() -> None:
     """Make `sqlite3.connect` raise `SecondLibraryError` for any database that a store of this process has open.
 
-    Repeated calls do nothing.
+    `backend.py` calls this. Repeated calls do nothing, because of `cache`.
     """
     sys.addaudithook(_on_audit_event)  # permanent: an audit hook cannot be removed
 
@@ -30,9 +30,11 @@ def install_sqlite3_guard() -> None:
 def _on_audit_event(event: str, arguments: tuple[Any, ...]) -> None:
     """Reject a `sqlite3.connect` to an open database. Python calls this for every audit event, so it must be fast."""
     if event == "sqlite3.connect":
+        # The event's first argument is the database: a path, or a URI such as "file:runs.db?mode=ro".
         name = os.fsdecode(arguments[0])
         if name.startswith("file:"):
             name = unquote(name.removeprefix("file:").partition("?")[0])
         with contextlib.suppress(ValueError):  # not a valid path
+            # Does this process hold locks on the file, as each open store does?
             if is_held(name):
                 raise SecondLibraryError(name)

@@ -40,14 +40,17 @@ async def held_log_bytes(path: Path, at_least: int) -> int:
 
 def _measure(path: Path, at_least: int) -> int:
     """Checkpoint up to `_MAX_TRIES` times, and return the bytes left in the log; 0 once they are below `at_least`."""
+    # This thread needs a connection of its own. "full" is the durability.
     connection = open_connection(path, "full")
     with closed_on_error(connection):
+        # Share this process's locks on the file (`locks.py`), until the `released` below.
         locks = hold_file(path)
     try:
         with translate_errors(path):
             held_bytes = 0
-            for attempt in range(_MAX_TRIES):
-                if attempt:
+            for try_number in range(_MAX_TRIES):
+                if try_number:
+                    # This is `time.sleep`.
                     stand_still(_RETRY_DELAY_S)
                 _checkpoint(connection, locks)
                 # NOOP only reports the progress of checkpoints.
@@ -62,6 +65,7 @@ def _measure(path: Path, at_least: int) -> int:
 
 
 def _log_size(path: Path) -> int:
+    """Return the size of the log's file in bytes; 0 if there is none."""
     with contextlib.suppress(FileNotFoundError):
         return os.stat(f"{os.path.realpath(path)}-wal").st_size
     return 0
@@ -70,7 +74,7 @@ def _log_size(path: Path) -> int:
 def _checkpoint(connection: apsw.Connection, locks: FileLocks) -> None:
     """Copy as much of the log as possible without waiting for readers. Do nothing if the write lock stays taken.
 
-    This takes our own write lock, because the process can lose SQLite's locks without noticing.
+    The write lock is that of `FileLocks`, because the process can lose SQLite's own locks without noticing.
     """
     if not locks.begin_writing(_WRITER_TIMEOUT_S):
         return

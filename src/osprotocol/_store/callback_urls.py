@@ -2,7 +2,10 @@
 
 A step passes such a URL to a slow service. The service later posts its result there, and the server delivers that as a
 message. The URL contains a token that is derived from a secret in the database, so the service needs no account, and
-nothing has to be stored for each URL.
+nothing has to be stored for each URL. `server/inbound/access.py` checks the token by computing it again.
+
+A message is addressed by a `key` and a `name`. This key is not a run's number, but its `RunState.key_root_id`: a run id
+that a retry inherits, so that the retry has the same URL.
 """
 
 from __future__ import annotations
@@ -34,5 +37,8 @@ def url_for(reader: Reader, key: str, name: str) -> str:
 
 
 def token_of(secret: str, key: str, name: str) -> str:
-    """Return the token that authenticates the callback URL for a message key and name."""
+    """Return the token that authenticates the callback URL for a message key and name.
+
+    Changing the formula would invalidate every URL that has been handed out.
+    """
     return hmac.new(secret.encode(), f"{key}\n{name}".encode(), hashlib.sha256).hexdigest()

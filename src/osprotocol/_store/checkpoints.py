@@ -1,8 +1,11 @@
 """Reads and writes the table ``checkpoints``, which records how far unfinished steps have got.
 
 A *checkpoint* is a value that a long step saves, so that its next try can continue from there. Frequent saves would
-fill the journal, so each checkpoint is one row that is overwritten. The row is stored under the step's idempotency key,
-where a retry of the run also finds it. This module does not decide whether a stored checkpoint is still valid.
+fill the journal, so each checkpoint is one row that is overwritten. A row is identified by `step_key` and `call_key`,
+and not by its run, so a retry of the run finds it too. A parameter `run` is a run's key.
+
+`_runtime/core/pools/checkpoints.py` writes and deletes the rows. `_runtime/operations/steps/checkpoint.py` loads them,
+and decides whether they are still valid.
 """
 
 from __future__ import annotations
@@ -33,7 +36,9 @@ class CheckpointOwner(NamedTuple):
 
 
 class CheckpointRow(NamedTuple):
-    """A stored checkpoint. The fields that it shares with `CheckpointOwner` identify its step call.
+    """A stored checkpoint, with its fields in the order of the columns in ``sql/checkpoints.sql``.
+
+    The fields that it shares with `CheckpointOwner` identify its step call.
 
     Attributes:
         call_key: the idempotency key of an agent's tool call, of which one step may have several; empty for the step's
@@ -62,7 +67,7 @@ def checkpoints_of_step(reader: Reader, step_key: str) -> list[CheckpointRow]:
 
 
 def checkpoints_of_run(reader: Reader, run: int) -> list[CheckpointRow]:
-    """Return the checkpoints that the run with a key has stored, whether or not they are still valid."""
+    """Return the checkpoints that a run has stored, valid or not. They are for display, so damaged text is replaced."""
     return list(map(CheckpointRow._make, reader.rows_for_display("checkpoints_of_run", (run,))))
 
 
@@ -82,7 +87,10 @@ def put_checkpoints(
     if state is None or not state.is_owned(epoch):
         return
     shared_fields = {**owner._asdict(), "run": run, "epoch": epoch, "event": state.event, "saved_at": saved_at}
-    rows = [CheckpointRow(**shared_fields, call_key=key, value=value) for key, value in sorted(value_by_key.items())]
+    rows = [
+        CheckpointRow(**shared_fields, call_key=call_key, value=value)
+        for call_key, value in sorted(value_by_key.items())
+    ]
     transaction.execute_many("put_checkpoint", rows)
 
 

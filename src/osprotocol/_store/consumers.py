@@ -1,7 +1,11 @@
 """Outgoing webhooks as consumers of the journal, so that pruning keeps the events that they have not read yet.
 
-Each webhook reads the events of all runs in order, and has a cursor that says how far it has got. Code that deletes
-runs or old chapters checks `has_unread_events` first, because a deleted event would never be delivered.
+A *consumer* is an outgoing webhook. It reads the events of all runs in order, and has a cursor that says how far it has
+got; `_services/webhooks/` does that reading and delivering. An event's *journal id* is its place among the events of
+all runs, and its *number* is its place within one run.
+
+A deleted event would never be delivered. So code that deletes runs or old chapters first calls `active_consumers`, and
+passes the result to `has_unread_events`.
 """
 
 from __future__ import annotations
@@ -60,13 +64,13 @@ class Webhook(NamedTuple):
 def types_matching(pattern: str) -> frozenset[str]:
     """Return the event types that a pattern such as ``run.failed`` or ``run.*`` selects."""
     if pattern.endswith(".*"):
-        return frozenset(kind for kind in _EVENT_TYPES if kind.startswith(pattern[:-1]))
+        return frozenset(event_type for event_type in _EVENT_TYPES if event_type.startswith(pattern[:-1]))
     return _EVENT_TYPES & {pattern}
 
 
 @lru_cache(maxsize=1_000)
 def _subscribed_types(patterns_json: str) -> frozenset[str]:
-    return frozenset(kind for pattern in decode(patterns_json) for kind in types_matching(pattern))
+    return frozenset(event_type for pattern in decode(patterns_json) for event_type in types_matching(pattern))
 
 
 def active_consumers(transaction: Transaction) -> list[Webhook]:
@@ -85,7 +89,8 @@ def has_unread_events(transaction: Transaction, run: int, consumers: Sequence[We
     `run` is the run's key. Only events with a number below `before` count.
     """
     for webhook in consumers:
-        unread = transaction.rows("types_of_run_since", run, webhook.cursor, before)
-        if any(kind in webhook.event_types for (kind,) in unread):
+        # The distinct types of the run's events after the cursor.
+        unread_types = transaction.rows("types_of_run_since", run, webhook.cursor, before)
+        if any(event_type in webhook.event_types for (event_type,) in unread_types):
             return True
     return False

@@ -1,7 +1,14 @@
 """`Database`: reads, writes and change notifications for code that uses the database without running workflows.
 
 The server's services (accounts, webhooks, notifications and incidents) keep their data in the same database as the
-runs. This class gives them access to it without exposing the engine.
+runs. This class gives them access to it without exposing the engine. Which method to use:
+
+    rows           one named query with a few rows
+    read_small     a function that reads a few rows
+    read           a function that may read many rows
+    write          a change that may be rejected, or that a person makes
+    commit         background work that rejects nothing
+    write_later    a change that may be lost
 """
 
 from __future__ import annotations
@@ -66,6 +73,7 @@ class Database:
         The function takes the worker's key. On PostgreSQL, a process notices that a heartbeat has stopped only after it
         has observed that worker for a while.
         """
+        # Listen for the commits of other processes.
         self._store.follow(_OBSERVE_WORKERS_S)
         return self._store.liveness.is_alive
 
@@ -96,6 +104,7 @@ class Database:
 
     async def rows(self, query: str, *arguments: object) -> list[tuple[Any, ...]]:
         """Return the rows of a named query that reads a few rows."""
+        # Empty `needs`, unlike None, let the read share its round trips.
         return await self._readers.read_small(lambda reader: reader.rows(query, arguments), needs=())
 
     async def write(self, change: Callable[[Transaction], T]) -> T:
@@ -104,6 +113,7 @@ class Database:
         The function sees the caller's `acting` person. If the function raises, its writes are rolled back.
         """
         self._store.check_usable()
+        # The person for whom the server acts; None if there is none.
         actor = acting.get()
 
         def in_savepoint(transaction: Transaction) -> T:
@@ -125,8 +135,10 @@ class Database:
         This is for background work that rejects nothing: if the function raises, the SQL that it has executed is not
         undone.
         """
+        # `force_sync` syncs the commit to disk even at durability ``normal``.
         return await self._writer.execute(change, force_sync=True)
 
     def write_later(self, change: Callable[[Transaction], object]) -> None:
         """Queue a write without waiting for it. A crash may lose it, and its errors are only logged."""
+        # `lazy` lets the write wait briefly, to share a commit with later operations.
         self._writer.put(FunctionOperation(change), lazy=True)

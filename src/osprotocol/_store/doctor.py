@@ -1,7 +1,7 @@
-"""The parts of `osp doctor` that both stores share: the type of its results, and the check of large values.
+"""What `_sqlite/doctor.py` and `_postgres/doctor.py` share: the type of a result, and the check of large values.
 
-A *large value* is a value over 64 KiB, which is stored in several rows (its parts) under the SHA-256 digest of its
-content.
+Those modules run the checks of `osp doctor`. A *large value* is a value over 64 KiB. It is stored under the SHA-256
+digest of its content, in rows that are numbered from 0 (its *parts*); see `large_values.py`.
 """
 
 from __future__ import annotations
@@ -45,12 +45,13 @@ def check_large_values(rows: Callable[..., list[tuple[Any, ...]]]) -> Finding:
     damaged: list[str] = []
     digest = ""  # The values are read in the order of their digests, each after the previous one.
     while next_rows := rows("next_value", digest):
+        # `scalar` returns the first column of the first row.
         digest = scalar(next_rows)
         hasher = sha256()
-        part = 0
-        while part_rows := rows("value_part", digest, part):
+        part_number = 0
+        while part_rows := rows("value_part", digest, part_number):
             hasher.update(scalar(part_rows))
-            part += 1
+            part_number += 1
         if hasher.hexdigest() != digest:
             damaged.append(digest)
     if damaged:

@@ -1,12 +1,19 @@
 """Deletes the streamed output of steps that have ended, and leaves markers for readers that come late.
 
 A *part* is one JSON value that a step streams. Parts are numbered within their run, and stay in the table ``parts``
-only for a short time after their step. A reader that comes later must still learn that it has missed some. So markers
-are written to ``kept_parts``, where they last as long as the run:
+until `ENDED_PARTS_MS` after their step. A row there is read as a `Segment` (`kept_parts.py`), and is one of three
+things: consecutive parts of one try; a *reset*, which begins a try and makes readers discard the step's earlier parts;
+or the *end* of a try.
+
+A reader that comes later must still learn that it has missed something. So `delete_parts` writes *markers* to the table
+``kept_parts``, where they last as long as the run:
 
 - a *gap* at the number of the last deleted part;
-- the ends of tries that follow the gap;
-- every *reset*, which makes readers discard a step's earlier parts.
+- the ends that follow the gap;
+- every reset.
+
+Normally the worker that stored the parts deletes them (`_runtime/core/pools/parts.py`). If it stops or dies first,
+`_engine/worker/leftover_parts.py` or `delete_overdue` deletes these *leftovers*.
 """
 
 from __future__ import annotations
@@ -22,7 +29,7 @@ from osprotocol._values.json import encode
 
 
 class Deletion(NamedTuple):
-    """The parts to delete.
+    """The parts to delete. The fields are the arguments of the queries ``drop_parts`` and ``parts_to_mark``.
 
     Attributes:
         run: the run's key.
@@ -36,7 +43,7 @@ class Deletion(NamedTuple):
 
 
 class Leftover(NamedTuple):
-    """The parts that remain from a run's earlier claims. The worker that stored them deletes them, unless it has died.
+    """The rows of ``parts`` that remain from a run's finished claims.
 
     Attributes:
         run: the run's key.
@@ -53,11 +60,12 @@ class Leftover(NamedTuple):
 
 def find_leftovers(transaction: Transaction) -> list[Leftover]:
     """Return the leftovers of all runs."""
+    # A part's number divided by `NUMBERS_PER_CLAIM` is the epoch of the claim that stored it.
     return [Leftover._make(row) for row in transaction.rows("leftover_parts", NUMBERS_PER_CLAIM)]
 
 
 def delete_overdue(transaction: Transaction) -> None:
-    """Delete the leftovers of each run that has not changed for as long as parts outlast their step."""
+    """Delete the leftovers of each run that has not changed for `ENDED_PARTS_MS`."""
     cutoff_at = transaction.now - limits.ENDED_PARTS_MS * US_PER_MS
     overdue = [leftover for leftover in find_leftovers(transaction) if leftover.updated_at <= cutoff_at]
     delete_parts(transaction, [Deletion(leftover.run, None, leftover.last) for leftover in overdue])
@@ -69,6 +77,7 @@ def delete_parts(transaction: Transaction, deletions: Sequence[Deletion]) -> Non
         return
     # Lock the rows of the runs. Otherwise a concurrent deletion of one of them could fail the commit.
     transaction.rows("hold_runs", encode([deletion.run for deletion in deletions]))
+    # `for_each` calls the function for each deletion, and lets the calls share their round trips.
     for deletion, segments in zip(deletions, transaction.for_each(_segments_to_mark, deletions), strict=True):
         for segment in segments:
             _keep_marker(transaction, deletion.run, segment)
@@ -87,4 +96,5 @@ def _keep_marker(transaction: Transaction, run: int, segment: Segment) -> None:
         # This gap replaces all earlier gaps and ends, so they do not pile up. A reader that has not passed those yet
         # gets this gap instead.
         transaction.execute("drop_markers", run, segment.last)
+    # The third argument is the row's size. It is 0 for a gap or an end, which is how ``drop_markers`` finds them.
     transaction.execute("keep_marker", run, segment.last, len(segment.data or ""), text_of([segment]))

@@ -18,6 +18,7 @@ def _count_fork() -> None:
     _forks += 1
 
 
+# The hook runs in the child.
 after_any_fork(_count_fork)
 """Counting forks saves each check a system call for the process id."""
 

@@ -1,8 +1,15 @@
 """Stores large values, and deletes them when nothing uses them any longer.
 
-A value over 64 KiB (a *large value*) is stored once, under its digest, so several records may share it. The table
-``large_uses`` lists its *holders*: the keys of the runs that use it, and the negated keys of messages. The value is
-deleted with its last holder.
+A value over 64 KiB (a *large value*) is stored once, under its digest, so several records may share it. A *record* is
+the JSON text of an event, an answer or a message. It has only a placeholder with the digest, and may carry the value's
+bytes in memory as a `LoadedRecord` (`_values/large.py`). The files of a request are stored in the same way.
+
+A row of the table ``large_uses`` is a *use*: a digest and its *holder*, which is a run's key or the negated key of a
+message. The value is deleted with its last use. The lock ``value <digest>`` keeps one transaction from deleting a value
+while another adds a use.
+
+Each store's transaction calls `write_large_values` when it writes, and `messages.py` calls `use_value`. Code that
+deletes runs or messages calls `release_values_of`.
 """
 
 from __future__ import annotations
@@ -44,6 +51,7 @@ def write_large_values(
             data_by_use |= {(digest, request.run): data for digest, data in request.payload.contents.items()}
     # Every process takes these locks in sorted order, which avoids deadlocks.
     transaction.lock(*sorted({f"value {digest}" for digest, _ in data_by_use}))
+    # Read in one round trip what `_add_use` will ask for each value.
     transaction.prefetch("find_value", ((digest,) for (digest, _), data in data_by_use.items() if data is not None))
     for digest, run in sorted(data_by_use):
         _add_use(transaction, run, digest, data_by_use[digest, run])
@@ -61,6 +69,7 @@ def use_value(transaction: Transaction, holder: int, text: str) -> None:
 def _add_use(transaction: Transaction, holder: int, digest: str, data: bytes | None) -> None:
     """Record that a holder uses a large value. Store `data` first, if it is given and not stored yet."""
     transaction.lock(f"value {digest}")
+    # Only a hint, which lets the read below share a round trip.
     transaction.expect_read("find_value", digest)
     if data is not None and not transaction.rows("find_value", digest):
         # Even empty data gets a part 0, which is the row that ``find_value`` looks for.

@@ -1,8 +1,15 @@
 """`Operation`: a unit of work for the `Writer`, and the functions with which a store runs the operations of a batch.
 
-Many operations share one `Transaction`, but each has its own outcome. This module is where an exception becomes the
-rejection of a single operation, whose staged changes are discarded while the rest of the batch is committed.
-`transaction.py` explains staged changes and dry runs.
+An *operation* here is any write, such as a start or a vote, and not a call of `ctx`. A *batch* is the operations that
+share one `Transaction`. Each has its own outcome:
+
+1. The store calls `run_operation` for each operation. Its changes are first only *staged* in the transaction. If it
+   raises, it is *rejected*: those changes are discarded, and the rest of the batch continues.
+2. The store calls `run_grouped` once, and commits.
+3. The `Writer` (`writer.py`) calls each operation's `finished`.
+
+On PostgreSQL, an operation may first get *dry runs*: calls on a throwaway transaction, which only discover its reads.
+After a conflict, the whole batch runs again.
 """
 
 from __future__ import annotations
@@ -29,10 +36,10 @@ class Operation:
 
     @property
     def sequence(self) -> object:
-        """An object that this operation shares with the earlier operations that it depends on.
+        """Any object that identifies a series of operations which must stay in order.
 
-        A store may reorder a batch to share round trips, but operations with the same sequence stay in order. None
-        means that the operation gets no dry runs, and runs after everything that was queued before it.
+        A store may reorder a batch to share round trips, but never two operations with the same sequence. None means
+        that the operation gets no dry runs, and runs after everything that was queued before it.
         """
         return None
 
@@ -65,6 +72,7 @@ class FunctionOperation(Operation):
 
     @property
     def sequence(self) -> object:
+        # No other operation has `self` as its sequence, so a pure function depends on none.
         return self if self._is_pure else None
 
     def run(self, transaction: Transaction) -> Any:
@@ -95,7 +103,7 @@ def run_operation(transaction: Transaction, operation: Operation) -> None:
     try:
         operation.result = operation.run(transaction)
         transaction.keep_staged()
-    except transaction.batch_errors:
+    except transaction.batch_errors:  # such as `StoreError`, which fails the whole batch
         raise
     except Exception as error:  # noqa: BLE001 - one operation's error must not fail its whole batch
         transaction.drop_staged()
@@ -108,7 +116,7 @@ def run_grouped(transaction: Transaction, operations: Iterable[Operation]) -> No
     for operation in operations:
         if type(operation.result) is Grouped:
             groups.setdefault(operation.result.function, []).append(operation)
-    if groups:  # Most batches have none.
+    if groups:  # Most batches have no groups.
         for function, group in groups.items():
             _run_group(transaction, function, group)
 
@@ -116,10 +124,10 @@ def run_grouped(transaction: Transaction, operations: Iterable[Operation]) -> No
 def _run_group(transaction: Transaction, function: Callable[..., Any], group: list[Operation]) -> None:
     """Call a `Grouped.function` with the items of the operations in `group`, and give each operation its outcome."""
     items = [member.result.item for member in group]
-    call = FunctionOperation(lambda transaction: function(transaction, items))
-    run_operation(transaction, call)
+    group_operation = FunctionOperation(lambda transaction: function(transaction, items))
+    run_operation(transaction, group_operation)
     # If the function itself has raised, every operation of the group gets that error.
-    outcomes = call.result or [call.error] * len(group)
+    outcomes = group_operation.result or [group_operation.error] * len(group)
     for member, outcome in zip(group, outcomes, strict=True):
         if isinstance(outcome, Exception):
             member.result = None

@@ -52,17 +52,20 @@ class OwnedRuns:
     def set_worker(self, key: int) -> None:
         """Cache the runs of the worker with this key from now on. Called on the event loop whenever the worker joins.
 
-        A run that was cached under the worker's earlier key is removed at its next change.
+        Only here is `key` a worker's key and not a run's. A run that was cached under the worker's earlier key is
+        removed at its next change.
         """
         self.worker_key = key
 
     def apply_commit(self, changes: dict[int, Change]) -> None:
         """Apply a commit of this process: cache each changed run that the worker owns, and remove the other ones."""
-        for key, (state, _) in changes.items():
+        for run_key, (state, _) in changes.items():
+            # `owner` is the key of the worker that has claimed the run. An unclaimed run's None must not match a
+            # client's.
             if state.owner is not None and state.owner == self.worker_key:
-                self._state_by_key[key] = state
+                self._state_by_key[run_key] = state
             else:
-                self._state_by_key.pop(key, None)
+                self._state_by_key.pop(run_key, None)
 
     def refresh(self, key: int, state: RunState | None) -> None:
         """Replace or remove the entry of a run that another process has changed. This never adds an entry.

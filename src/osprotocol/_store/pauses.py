@@ -1,7 +1,12 @@
 """Stores which queues and workflows are paused, and finds the pause that holds a run.
 
-All pauses together are one row of the table ``settings``. So pausing or resuming changes no run, however many are
-waiting. Each worker reads the setting, and skips the runs that it holds.
+A pause *holds* a run, which no worker then claims, if it applies to the queue or workflow of the run or of an ancestor.
+A *queue* here is one that workers serve, and not the queue of a limit. Pausing a single run is a command instead
+(`_lifecycle/pauses.py`).
+
+All pauses together are one row of the table ``settings``, so pausing or resuming changes no run, however many are
+waiting. `_engine/pausing.py` calls `store_pause`. Each worker's claimer reads the setting into `Pauses`, and the worker
+confirms it under `CONFIRMED_PAUSES_KEY`.
 """
 
 from __future__ import annotations
@@ -21,9 +26,10 @@ from osprotocol.engine import Acting
 from osprotocol.protocol._pauses import PauseKind
 
 CONFIRMED_PAUSES_KEY = " pauses"
-"""The key under which a worker reports the `Pauses.version` that it obeys, in the JSON object of its column
-``accepts``. The other keys there are names of workflows, and the leading space keeps this one apart. Older releases
-read it too."""
+"""The key under which a worker reports the `Pauses.version` that it obeys, in the JSON of its column ``accepts``.
+
+The keys there are normally names of workflows, and the leading space keeps this one apart. Older releases read it too.
+"""
 
 
 class Pause(NamedTuple):
@@ -71,14 +77,14 @@ class Pauses(dict[tuple[PauseKind, str], Pause]):
 
         Args:
             run: the run to begin with.
-            load: returns the run with a key.
+            load: takes a run's key, and returns that run.
             declared_queue: returns the queue that the code of the workers gives a workflow, if that is known.
         """
         if not self:
             return None  # without loading any ancestor
         for candidate in chain((run,), ancestors(run, load)):
-            # The queue that the start chose comes first, then what the code declares now, then what the run's labels
-            # say that it declared.
+            # In order: the queue that the start chose, the one that the workflow's code declares now, and the one that
+            # it declared at the start, which the run's labels record.
             queue = (
                 candidate.queue
                 or declared_queue(candidate.workflow)
@@ -108,6 +114,7 @@ def store_pause(
     `by` is the name that is stored with the pause. `actor` is the person for whom a server acts, if any.
     """
     transaction.lock("pauses")
+    # Raise if this repeats an HTTP request with the same ``Idempotency-Key``.
     transaction.check_reply_key(actor)
     pauses = Pauses(scalar(transaction.rows("pauses")))
     was_paused = (kind, name) in pauses
@@ -120,6 +127,7 @@ def store_pause(
     # Drop the transaction's cache of the pauses, which is out of date.
     transaction.paused_runs = None
     detail = {kind: name, "reason": reason} if reason else {kind: name}
+    # None is the run that the record concerns: there is none.
     transaction.audit(f"{kind}.{'pause' if paused else 'resume'}", actor, None, detail, by=by)
     transaction.execute("put_pauses", encode([list(pause) for pause in sorted(pauses.values())]))
     return True

@@ -2,7 +2,7 @@
 
 The console offers a button, such as Retry, only if the action would succeed. The rules of actions are written against a
 `Transaction`, so a preview runs the same rules on a reader's snapshot and stores nothing. A budget bounds the reads,
-which keeps a page fast for a run with a long journal or many children.
+which keeps a page fast for a run with a long journal or many children. `_engine/runs/previews.py` runs the rules.
 """
 
 from __future__ import annotations
@@ -45,6 +45,7 @@ class PreviewTransaction(Transaction):
     is_dry_run = True
 
     def __init__(self, reader: Reader, now: int, budget: ReadBudget) -> None:
+        # The empty dict is the cache of states, so every run is read from the snapshot.
         super().__init__({}, now)
         self._reader = reader
         self._queries_left = budget.queries
@@ -59,7 +60,8 @@ class PreviewTransaction(Transaction):
     def use_state(self, state: RunState) -> RunState:
         """Use a state that the caller has already read, instead of loading it again, and return that state.
 
-        `journal` must not be called for that run afterward.
+        `journal` must not be called for that run afterward. The state may be older than the snapshot, and a journal
+        that does not end at `state.event` counts as damaged.
         """
         self._loaded_by_key[state.key] = state
         return state
@@ -71,12 +73,16 @@ class PreviewTransaction(Transaction):
             return None
         if (key := rows[0][RUN_KEY]) not in self._loaded_by_key:
             state = run_of_row(rows[0])
+            # Add the open requests. None means that no closed request is wanted in addition.
             self._loaded_by_key[key] = self._with_requests(state, None) if state.open_requests else state
         return self._loaded_by_key[key]
 
     def prefetch_for_retry(self, state: RunState) -> None:
         """Fetch the first reads of a retry's check in one round trip, if the run's journal is short."""
         if state.chapter_length <= min(SHORT_JOURNAL_EVENTS, self._events_left):
+            # ``family`` is the run with its descendants. The second query has the arguments with which
+            # `Transaction.journal` reads the current chapter; others would miss the reader's cache. The budget is
+            # charged when the rows are used.
             self._reader.fetch([("family", (state.key,)), ("events_of_run", (state.key, state.chapter - 1, ALL_ROWS))])
 
     def journal(self, key: int) -> list[Event]:
@@ -97,6 +103,7 @@ class PreviewTransaction(Transaction):
 
     def prefetch(self, query: str, arguments: Iterable[tuple[object, ...]]) -> list[tuple[Any, ...]]:
         argument_sets = list(arguments)
+        # Give up early. The budget is charged only when `iter_rows` reads each result.
         if len(argument_sets) > self._queries_left:
             raise OverBudgetError
         # Journals are not prefetched, because only `journal` knows their lengths and can check the budget.
@@ -117,5 +124,6 @@ class PreviewTransaction(Transaction):
     def _reject_write(self, *arguments: Any, **named: Any) -> NoReturn:
         raise AssertionError("a preview cannot write")
 
+    # `execute` and `try_execute` go through these. A new method of `Transaction` that writes belongs here too.
     execute_many = try_execute_many = savepoint = leave_tombstone = write = _reject_write
     next_run_key = next_request_key = next_message_key = _reject_write

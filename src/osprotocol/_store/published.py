@@ -1,6 +1,9 @@
 """Reads the state that a run has published: named values that clients can read while it runs.
 
 Each change of a value is an event in the run's journal, so the current state is the newest such event for each name.
+This *state* is the user's, and has nothing to do with `RunState`. A `key` is a run's key.
+
+A stored value may be followed by *type metadata*, whose decoded form is its *notes* (`_values/type_metadata.py`).
 """
 
 from __future__ import annotations
@@ -24,19 +27,21 @@ PUBLISHED = "state.published"
 def published_events(rows: Callable[..., list[tuple[Any, ...]]], key: int, before: int = ALL_ROWS) -> list[Event]:
     """Return the newest event for each name of a run's state, sorted by name.
 
-    `key` is the run's key. Only events with a number below `before` count.
+    `rows` returns the rows of a named query. Only events with a number below `before` count.
     """
     return sorted(map(event_in_journal_row, rows("published_events", key, before)), key=lambda event: event.name or "")
 
 
 def read_state(reader: Reader, key: int) -> bytes:
-    """Return the published state of the run with a key, as a JSON object with a field for each name.
+    """Return a run's published state, as a JSON object with a field for each name.
 
     The type metadata of the values, which also marks their secrets, is combined into that of the object.
     """
     fields = []
     notes_by_name = {}
     secrets_by_name = {}
+    # Each event, with the digest and size of its value if that is large, and so stored separately. `durable` returns
+    # its argument, and makes the read wait until these events would survive a failover.
     events = [
         (published, large_value_in(published.value or ""))
         for published in reader.durable(published_events(reader.query, key))
@@ -44,6 +49,7 @@ def read_state(reader: Reader, key: int) -> bytes:
     reader.prefetch("value_parts", ((large.digest,) for _, large in events if large))
     for event, large in events:
         if large is None:
+            # The event's JSON is an object whose field "value" has the published value.
             text = str(value_in(event.value or "", "value"))
         else:
             text = reader.large_value(large.digest).decode()

@@ -1,6 +1,7 @@
 """Converts the rows of runs, events and log lines, which both databases store and read in the same form.
 
-Each event is stored with a checksum, so that a damaged journal is reported instead of being replayed.
+Each event is stored with a checksum, so that a damaged journal is reported instead of being replayed. The store's
+transaction calls `checksum` when it writes an event; code that reads a journal calls it again and compares.
 """
 
 from __future__ import annotations
@@ -60,6 +61,7 @@ def run_of_row(row: tuple[object, ...]) -> RunState:
         CorruptDatabaseError: the run's status or event number is damaged.
     """
     state = RunState(*row)  # type: ignore[arg-type]
+    # So far `state.status` is the column's text. It is replaced by the enum member below.
     status = STATUS_BY_TEXT.get(state.status)
     if status is None:
         raise CorruptDatabaseError(f"run {state.id}", f"it has the unknown status {state.status!r}")
@@ -72,6 +74,7 @@ def run_of_row(row: tuple[object, ...]) -> RunState:
 def event_of_row(row: Sequence[Any]) -> Event:
     """Return the event in the columns ``number`` to ``title`` of a row of ``journal``."""
     number, at, type, status, position, name, digest, started_at, value, title = row
+    # This is a faster `Event(...)`. The status is None for an event that has none.
     return new_named_tuple(
         Event, (number, at, type, STATUS_BY_TEXT.get(status), position, name, digest, started_at, value, title)
     )

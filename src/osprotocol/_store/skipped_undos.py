@@ -2,7 +2,7 @@
 
 An *undo* is the compensating step that a saga registers, such as a refund for a charge. If a run ends inside a saga, as
 after a forced cancel, a person must undo the work by hand. A cancel after a saga has completed undoes nothing there,
-which people may not expect. The transaction that ends the run writes these warnings.
+which people may not expect. The `Transaction` that ends the run writes these warnings.
 """
 
 from __future__ import annotations
@@ -29,25 +29,27 @@ def describe_skipped_undos(run: RunState, was_in_saga: bool, read_journal: Calla
         read_journal: takes a run's key, and returns its events. It is called only if a warning is possible.
     """
     # A run gets the format `SAGAS` when it first uses a saga, so a lower format rules sagas out.
-    may_follow_saga = run.status is RunStatus.CANCELLED and run.format >= SAGAS
-    if not (was_in_saga or may_follow_saga):
+    may_have_completed_saga = run.status is RunStatus.CANCELLED and run.format >= SAGAS
+    if not (was_in_saga or may_have_completed_saga):
         return []
     try:
         events = read_journal(run.key)
     except CorruptDatabaseError:  # a damaged run must still be able to end
         problem = f"the run ended inside a saga, and its journal is too damaged to list the skipped undos. {_ADVICE}"
         return [problem] if was_in_saga else []
-    undos = UndoTracker()
+    # The tracker follows the journal, and knows which undos are still owed and which sagas have `completed`.
+    tracker = UndoTracker()
     skipped: list[Undo] = []
     for event in events:
-        skipped_by_event = undos.read_stored(event)  # This also updates the tracker, so every event must pass.
-        # This is the event that ended the run, so its skipped undos are those that were still owed.
+        skipped_by_event = tracker.read_stored(event)  # This also updates the tracker, so every event must pass.
+        # Only an event that changes the run's status has one. So this event ended the run, and the undos that it has
+        # skipped are those that were still owed.
         if event.status is run.status:
             skipped = skipped_by_event
-    lines = [_skipped_warning(run, skipped)] if skipped else []
-    if may_follow_saga and undos.completed:
-        lines.append(_completed_sagas_warning(len(undos.completed)))
-    return lines
+    warnings = [_skipped_warning(run, skipped)] if skipped else []
+    if may_have_completed_saga and tracker.completed:
+        warnings.append(_completed_sagas_warning(len(tracker.completed)))
+    return warnings
 
 
 def _skipped_warning(run: RunState, skipped: list[Undo]) -> str:

@@ -3,6 +3,8 @@
 Incidents are normally found by querying the tables. That misses failed runs that have been deleted, failed cleanups and
 callbacks, and incoming webhooks that were rejected or skipped. Each of those is added to a *tally* instead. All tallies
 together are one row of the table ``settings``, which has only names and ids, and no data of a run.
+
+The code that sees a failure calls `add_tallies`, and `_services/incidents/survey.py` calls `read_tallies`.
 """
 
 from __future__ import annotations
@@ -24,6 +26,7 @@ TallyKind = Literal["failed", "expired", "timed-out", "cleanup", "callback", "re
 """What a tally counts. ``failed``, ``expired`` and ``timed-out`` are runs that ended that way. ``cleanup`` is a cleanup
 that did not finish, and ``callback`` a callback that raised. ``refused`` and ``skipped`` are incoming webhooks."""
 SETTING: Final = "tallies"
+"""The name of the setting that holds the tallies, and of the lock that guards it."""
 QUIET_US: Final = 3_600 * US_PER_S
 """A tally is dropped once it has not grown for this long."""
 KIND_BY_CANCELLER: Final[dict[str | None, TallyKind]] = {"expiry": "expired", "timeout": "timed-out"}
@@ -52,6 +55,7 @@ class Tally(NamedTuple):
 def merge_tallies(tallies: Iterable[Tally]) -> list[Tally]:
     """Return one tally for each kind and subject, which is the sum of the given ones."""
     sums: dict[tuple[str, str], Tally] = {}
+    # Oldest first, so that each sum ends up with the newest `last_at` and `reason`.
     for tally in sorted(tallies, key=lambda tally: tally.last_at):
         total = sums.get((tally.kind, tally.subject), tally._replace(times=0))
         first_at = min(total.first_at, tally.first_at)
@@ -64,12 +68,17 @@ def merge_tallies(tallies: Iterable[Tally]) -> list[Tally]:
 
 def read_tallies(query: Query, now: int) -> list[Tally]:
     """Return the stored tallies that have grown within the last `QUIET_US`."""
+    # A missing or damaged setting counts as an empty list.
     stored = decode_or(scalar(query("find_setting", SETTING), "[]"), list, [])
     return [tally for tally in map(Tally._make, stored) if now - tally.last_at < QUIET_US]
 
 
 def add_tallies(transaction: Transaction, tallies: Sequence[Tally]) -> list[None]:
-    """Add to the stored tallies. Return a None for each tally, so that this can be the function of a `Grouped`."""
+    """Add to the stored tallies, and drop those that have not grown within `QUIET_US`.
+
+    Return a None for each tally, so that this can be the function of a `Grouped` (`operations.py`), which adds the
+    tallies of a whole batch in one call.
+    """
     if tallies:
         transaction.lock(SETTING)
         sums = merge_tallies([*read_tallies(transaction.rows, transaction.now), *tallies])
@@ -83,16 +92,17 @@ def count_deleted(transaction: Transaction, runs: Iterable[RunState]) -> None:
     This selects the same runs as the query ``recent_losses``: top-level runs that recently failed or were cancelled by
     a deadline, and have no retry or fork.
     """
-    tallies = []
+    new_tallies = []
     for run in runs:
         if run.parent is not None or run.successor or run.status is RunStatus.COMPLETED:
             continue
+        # The kind is None for any other cancel, which is no failure.
         kind = "failed" if run.status is RunStatus.FAILED else KIND_BY_CANCELLER.get(run.cancel_by)
         ended_at = run.ended_at or 0
         if kind is not None and transaction.now - ended_at < QUIET_US:
             reason = _error_type(run) if kind == "failed" else ""
-            tallies.append(Tally(kind, run.workflow, first_at=ended_at, last_at=ended_at, reason=reason))
-    add_tallies(transaction, tallies)
+            new_tallies.append(Tally(kind, run.workflow, first_at=ended_at, last_at=ended_at, reason=reason))
+    add_tallies(transaction, new_tallies)
 
 
 def _error_type(run: RunState) -> str:

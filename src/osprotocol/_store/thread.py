@@ -3,6 +3,9 @@
 The writer has one thread for its commits, and the reader pool has several. `ThreadPoolExecutor` does not fit, because
 it takes no more jobs once the main thread has ended, while other threads and `atexit` functions may still use the
 blocking client.
+
+The event loop queues jobs with `submit`, and finally calls `close`. Other threads use `call_and_wait`. `_finalizer`
+doubles as the flag for closing: once it is not `alive`, the stop signal is queued, and a later job would never run.
 """
 
 from __future__ import annotations
@@ -58,6 +61,7 @@ class DatabaseThread:
                 self._unfinished.pop()
             _call_on_loop(self._loop, done, outcome)
 
+        # Start a thread if there are fewer threads than unfinished jobs, counting this one.
         if len(self._threads) < min(self._max_threads, len(self._unfinished) + 1):
             self.start()
         self._unfinished.append(None)
@@ -84,6 +88,7 @@ class DatabaseThread:
                     outcomes.put((None, error))
 
         self._jobs.put(work)
+        # If the job is behind the stop signal, waiting for it would never end, so try to withdraw it.
         may_be_too_late = not self._finalizer.alive  # checked after the put, since `close` may come at any time
         if may_be_too_late and ticket.acquire(blocking=False):
             return None

@@ -46,6 +46,7 @@ class WorkHints:
     def add_ready(self, count: int, predicted: RunState | None = None) -> None:
         """Add a number of ready runs. `predicted` is the likely state of the run, if there is a single new one."""
         if count:
+            # A prediction holds only while its run is the only ready one.
             self._predicted = None if self.ready_count else predicted
             self.ready_count += count
 

@@ -1,7 +1,8 @@
 """`WorkerStatusCheck`: a flag that saves a worker one query before most claims.
 
-Before a worker claims a run, it must know that it has not been evicted or declared dead (*reaped*), and which queues
-and workflows are paused. Both rarely change, so the worker reads them again only when this flag is set.
+Before a worker claims a run, it must know which queues and workflows are paused, and that its own status is still
+``alive``: it has been neither *evicted* (removed by force) nor *reaped* (declared dead). Both rarely change, so
+`_engine/worker/claimer.py` reads them again only when this flag is set.
 """
 
 from __future__ import annotations
