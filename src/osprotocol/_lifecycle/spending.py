@@ -81,7 +81,7 @@ def account_of(state: RunState) -> Account:
     )
 
 
-def is_under_budget(policy: str) -> bool:
+def has_budget(policy: str) -> bool:
     """Return whether a run with this stored policy is under a budget: its own, or that of an ancestor."""
     parsed = parse_policy(policy)
     return parsed.shares_budget or parsed.budget_usd is not None or parsed.budget_tokens is not None
@@ -156,7 +156,7 @@ def raise_budget(transition: Transition, request: RequestState, answer: float) -
 
 def policy_for_child(policy: str, parent_policy: str) -> str:
     """Return the stored policy of a child run, marked as sharing a budget if the parent's policy is under one."""
-    if not is_under_budget(parent_policy):
+    if not has_budget(parent_policy):
         return policy
     return encode_policy(parse_policy(policy)._replace(shares_budget=True))
 

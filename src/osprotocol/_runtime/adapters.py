@@ -29,7 +29,7 @@ from osprotocol._foundation.retry_after import delay_us_of
 from osprotocol._introspection.call_sites import called
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.positions import group_of, next_position
-from osprotocol._lifecycle.spending import is_under_budget
+from osprotocol._lifecycle.spending import has_budget
 from osprotocol._runtime.callback_variables import CallbackVariables, VariableSearch
 from osprotocol._runtime.calls.compare import AcceptAs, Difference
 from osprotocol._runtime.calls.describe import TOPIC_ATTRIBUTE, Arguments, ModuleScope
@@ -124,7 +124,7 @@ class WorkflowRun:
     @property
     def has_budget(self) -> bool:
         """Whether the run is limited by its own budget or by that of an ancestor."""
-        return is_under_budget(self._attempt.claim.state.policy)
+        return has_budget(self._attempt.claim.state.policy)
 
     def past_operations(self) -> Iterator[PastOperation]:
         """Yield the operations that have a position in the journal."""

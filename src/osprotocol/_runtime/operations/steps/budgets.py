@@ -22,8 +22,8 @@ from osprotocol._lifecycle.spending import (
     SPENT,
     ExhaustedBudget,
     exhausted_budget_of,
+    has_budget,
     is_for_budget,
-    is_under_budget,
 )
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.core.attempt import Attempt
@@ -57,9 +57,9 @@ async def wait_for_budget(attempt: Attempt, branch: Branch, step: str) -> Except
     if branch.rolls_back:
         return None  # a saga's undos must run, since the exhausted budget may be the reason for the rollback
     request_errors: list[Exception] = []
-    # `is_under_budget` says that a budget applies to the run, and not that any of it is left. A run that is being
+    # `has_budget` says that a budget applies to the run, and not that any of it is left. A run that is being
     # cancelled may clean up regardless of its budget.
-    while is_under_budget(attempt.claim.state.policy) and attempt.claim.state.cancel == "none":
+    while has_budget(attempt.claim.state.policy) and attempt.claim.state.cancel == "none":
         exhausted = exhausted_budget_of(attempt.claim.state)
         parent_id = attempt.claim.state.parent_id
         if exhausted is None and parent_id is not None:

@@ -20,7 +20,7 @@ from functools import partial
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import hold_reason_of
-from osprotocol._lifecycle.spending import is_under_budget
+from osprotocol._lifecycle.spending import has_budget
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.phases import PARKED
@@ -60,8 +60,8 @@ def begins_at_once(call: StepCall, slots: Slots | None) -> bool:
     # These are the numbers of the newest committed write, and of the newest write that the code has seen.
     if attempt.write_buffer.durable < attempt.write_buffer.seen:
         return False  # the usual case: the previous step is not committed yet
-    # `is_under_budget` says that a budget applies to the run, and not that any of it is left.
-    if call.definition.options.at_most_once or state.expires_at or is_under_budget(state.policy):
+    # `has_budget` says that a budget applies to the run, and not that any of it is left.
+    if call.definition.options.at_most_once or state.expires_at or has_budget(state.policy):
         return False
     if not attempt.may_begin(call.branch):
         return False
@@ -140,7 +140,7 @@ def _may_wait(call: StepCall, slots: Slots | None) -> bool:
     if call.definition.options.limit is not None:
         return True
     attempt, state = call.attempt, call.attempt.claim.state
-    shares_budget = state.parent is not None and is_under_budget(state.policy)
+    shares_budget = state.parent is not None and has_budget(state.policy)
     return attempt.barrier.is_paused or shares_budget or (slots is not None and not slots.free)
 
 
