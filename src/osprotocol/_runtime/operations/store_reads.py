@@ -38,7 +38,7 @@ def start_read(
         attempt: the attempt that needs the result.
         query: reads the result from the store.
         callback: receives the result.
-        is_long: the query may be slow, so it never completes immediately.
+        is_long: the query may be slow, so it runs on a thread, and never completes immediately.
         for_outcome: the query may find an outcome for a branch. The outcome queue then delivers nothing meanwhile,
             because that outcome may have happened first.
     """
@@ -51,11 +51,14 @@ def start_read(
             attempt.journal.on_read_failed(error)
             return
         callback(query_result)
-        # After an immediate result, the caller is still running. After a later one, nothing else would pump.
+        # After an immediate result, the caller is still running. After a later one, if no branch can run, nothing else
+        # would make the attempt deliver its next outcome (`pump`).
         if has_returned and attempt.scheduler.runnable == 0:
             attempt.pump()
 
+    # `done` ends the registration and calls `on_result`. Until then, `is_busy` keeps the run from being parked.
     done = attempt.scheduler.track_work(on_result, is_busy=True, for_outcome=for_outcome)
+    # `needs=()` names no queries in advance, but lets the read join a batch with others.
     attempt.worker.readers.read_later(query, done, is_long=is_long, needs=())
     has_returned = True
 
@@ -76,6 +79,7 @@ async def await_read(
         results: list[T] = []  # empty until the result has arrived
         wait = Wait()
 
+        # The defaults bind this iteration's `results` and `wait`.
         def on_result(query_result: T, results: list[T] = results, wait: Wait = wait) -> None:
             results.append(query_result)
             # If the result arrives immediately, the branch is not suspended, and must not be resumed.
@@ -92,7 +96,7 @@ async def await_read(
 def start_large_value_read(attempt: Attempt, text: str, callback: Callable[[LoadedRecord], None]) -> None:
     """Load the large value of a record, and call `callback` with the record's text, which then carries the value.
 
-    No other reference to the value is kept.
+    No other reference to the value is kept, so its memory is freed with that text.
     """
     start_read(attempt, partial(_read_large, text), callback, is_long=True)
 
@@ -116,5 +120,6 @@ def read_large_value_now(attempt: Attempt, text: str) -> str:
 
 
 def _read_large(text: str, reader: Reader) -> LoadedRecord:
+    """Return a record's text with its large value attached. A text without a large value gets JSON's null."""
     large_value = large_value_in(text)
     return with_loaded_value(text, b"null" if large_value is None else reader.large_value(large_value.digest))

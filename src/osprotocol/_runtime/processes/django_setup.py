@@ -41,7 +41,7 @@ def describe_django() -> DjangoSetup | None:
 
 
 def set_up_django(setup: DjangoSetup) -> None:
-    """Load the worker's settings with its database names, then the apps, and then any deferred hooks."""
+    """Load the worker's settings with its database names, then the apps, and then the modules that define hooks."""
     import django
     from django.conf import settings
 
@@ -51,6 +51,8 @@ def set_up_django(setup: DjangoSetup) -> None:
     url = os.environ.get("OSP_URL")
     django.setup()
     if url is not None:
-        # The setup may have overwritten the variable. Restore the worker's value, which a test may have changed.
+        # Our Django app may have set the variable from the settings. Restore the worker's value, which a test may have
+        # changed.
         os.environ["OSP_URL"] = url
+    # The Django app puts off importing the modules with hooks and workflows until this call.
     hooks.import_deferred()

@@ -3,6 +3,8 @@
 A step process must not outlive its worker, even if the worker is killed. The *guard* is a small process in the same
 process group. It blocks on the *lifeline*, a socket whose other end only the worker holds, and kills the whole group
 when that closes. A thread could not do this, because it cannot act while C code holds the GIL.
+
+A *step process* executes the steps with ``process=True``. The worker's side of it is `_runtime/core/pools/session.py`.
 """
 
 from __future__ import annotations
@@ -32,6 +34,7 @@ def main(requests: int, events: int, lifeline: int, sigterms: int) -> None:
     _start_guard(lifeline, unused=(*_STANDARD_STREAMS, requests, events, sigterms))
     report_sigterm(sigterms)
     signal.pthread_sigmask(signal.SIG_SETMASK, ())  # the worker has blocked SIGTERM until here
+    # After a crash, such as a segmentation fault, the worker reads the stack from its end of the lifeline.
     faulthandler.enable(lifeline, all_threads=False)
     from osprotocol._runtime.processes.child import serve  # after the fork, which keeps the guard small
 
@@ -43,6 +46,7 @@ def _start_guard(lifeline: int, unused: tuple[int, ...]) -> None:
 
     It is forked twice, so that a step that waits for all of its children does not wait for the guard.
     """
+    # The step process only waits until the intermediate process has forked the guard and exited.
     if intermediate_pid := os.fork():
         _, wait_status = os.waitpid(intermediate_pid, 0)
         if wait_status != 0:

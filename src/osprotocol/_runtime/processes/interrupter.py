@@ -37,7 +37,10 @@ class StepInterrupter:
         self.task: asyncio.Task[Any] | None = None
 
     def armed(self, step: ProcessStep) -> ExitStack:
-        """Return a context manager within which the worker can interrupt `step`. Outside it, the signal is ignored."""
+        """Let the worker interrupt `step` from now on, and return a context manager whose exit ends that.
+
+        `child.py` wraps each call of a step in it. Between calls, the signal is ignored.
+        """
         # Install the handler for each call, because an import or an earlier step may have replaced it.
         signal.signal(signal.SIGUSR1, self._on_signal)
         self._step, stack = step, ExitStack()
@@ -55,16 +58,20 @@ class StepInterrupter:
         if self._events.sending_thread == threading.get_ident():
             self._events.deferred_signal = number
             return
-        # If there is no exception to read, the signal did not come from the worker, and is ignored.
+        # The read raises `EOFError` if no exception is waiting. The signal then did not come from the worker, and is
+        # ignored.
         with suppress(EOFError):
             error = self._errors.read()
             self._step.cancelled.set()
+            # Sync code is executing, and the handler runs on top of it.
             if self.task is None or self.task.done():
                 raise error
             current_task = asyncio.current_task(self.task.get_loop())
-            # The step's task is suspended, so it can be cancelled in the usual way.
+            # The event loop is idle or executes another task. The step's task is suspended, so it can be cancelled in
+            # the usual way.
             if current_task is not self.task:
                 self.task.get_loop().call_soon_threadsafe(self.task.cancel)
-            # Whichever task is executing may never reach an await, so it is interrupted directly.
+            # Whichever task is executing, the step's or another, may never reach an await, so it is interrupted
+            # directly.
             if current_task is not None:
                 raise asyncio.CancelledError(str(error))

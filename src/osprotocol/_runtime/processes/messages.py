@@ -29,10 +29,12 @@ class ProcessEvent(NamedTuple):
 
     `child.py` sends the first three kinds, and `reporting.py` the others. `_runtime/core/pools/session.py` handles them
     all, so a new kind needs a case there. Events are never stored, and both processes run the same release. A *packed*
-    value comes from `exceptions.py`. The `details` of each kind are:
+    value is one that `exceptions.py` has prepared, so that it arrives even if pickle rejects it.
+
+    The `details` of each kind are:
 
     - ``began``: none. The function is about to be called.
-    - ``returned``: the serialized result and what serializing lost, or none for a request with `only_loads`.
+    - ``returned``: the serialized result and a list of each `Loss` in it, or none for a request with `only_loads`.
     - ``raised``: a `PackedError`.
     - ``record``: the packed fields of a `logging` record, and the packed dict that was logged or None.
     - ``log``: the packed message and the packed fields of `current_step().log`.
@@ -98,12 +100,12 @@ class CallRequest(NamedTuple):
     Attributes:
         number: counts the calls of this process from 1. Events use it to refer to their call.
         name: the name of the step.
-        attempt: the number of the try, from 1.
+        attempt: the number of the try, from 1. It is unrelated to the class `Attempt`.
         idempotency_key: the step's idempotency key.
         payload: the function, its codec, its arguments and the hooks, from `dump_call`.
         modules: the modules that the payload refers to, by name.
         environment: the worker's current state.
-        starters: the people who count as having started the step's run.
+        starters: the people who started, retried or forked the step's run, the latest first.
         span: the context of the step's span and the attributes for its children; None if the worker does not trace.
         run_id: the id of the step's run.
         labels: the labels of the step's run, as JSON.

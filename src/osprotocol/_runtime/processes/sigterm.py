@@ -1,7 +1,9 @@
 """Makes a step process report SIGTERM to its worker, which decides whether the process ends.
 
 During a deploy, a platform may send SIGTERM to every process, and a step must still get its grace period. A watchdog
-sends it to one process, which must then end. Only the worker can distinguish the two cases.
+sends it to one process, which must then end. Only the worker can distinguish the two cases, by whether it has
+received a SIGTERM too (`_on_sigterm` in `_runtime/core/pools/process_pool.py`). `guard.py` calls `report_sigterm` when
+the step process starts.
 
 SIGTERM keeps its usual effect when the process sends it to itself, and in the children that a step forks.
 """
@@ -35,7 +37,8 @@ def report_sigterm(descriptor: int) -> None:
 
     This replaces `os.kill` and `signal.raise_signal` for the whole process.
     """
-    # `signal.signal` returns this handler to code that replaces it, so that such code can restore it later.
+    # Two handlers are installed, and the second takes over. This one is what `signal.signal` returns to code that
+    # installs its own, so that such code can restore the reporting later.
     signal.signal(signal.SIGTERM, _SigtermReporter(descriptor))
     # This handler does the same in C, so it also works while a step hangs in C code. It interrupts no system call.
     faulthandler.register(signal.SIGTERM, descriptor, all_threads=False)
@@ -62,6 +65,7 @@ def _restore_default_for(number: int) -> None:
     if number == signal.SIGTERM and _has_reporting_handler():
         import ctypes  # `signal.signal` works only in the main thread, and a step's watchdog runs in another.
 
+        # This is the C equivalent of ``signal.signal(SIGTERM, SIG_DFL)``.
         ctypes.pythonapi.PyOS_setsig(int(signal.SIGTERM), ctypes.c_void_p(signal.SIG_DFL))
 
 

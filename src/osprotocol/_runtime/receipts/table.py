@@ -4,7 +4,8 @@ A step with ``transaction=`` commits to the application's database, and the jour
 between the two commits, the step would write its rows again. So its transaction also writes a *receipt*, a row with the
 step's result, and a later try that finds the receipt returns that result instead.
 
-Within one transaction, call `Receipt.claim`, then the step's function, and then `Receipt.complete`.
+`_runtime/operations/steps/transactional.py` creates the `Receipt`. Within one transaction, `with_django.py` or
+`with_sqlalchemy.py` calls `Receipt.claim`, then the step's function, and then `Receipt.complete`.
 """
 
 from __future__ import annotations
@@ -23,7 +24,8 @@ _INSERT: Final = "INSERT INTO osp_receipts (key) VALUES (:key) ON CONFLICT DO NO
 _READ_RESULT: Final = "UPDATE osp_receipts SET result = result WHERE key = :key RETURNING result"
 """Reads a receipt's result with an update that changes nothing.
 
-A visible receipt may not be replicated yet, and only a commit that has written something waits for the standby.
+On PostgreSQL, a visible receipt may not be replicated yet, and a failover would lose it with the step's rows. Only a
+commit that has written something waits for the standby, so a plain SELECT would not do.
 """
 _STORE_RESULT: Final = "UPDATE osp_receipts SET result = :result WHERE key = :key RETURNING key"
 _UNDEFINED_TABLE: Final = "42P01"
@@ -41,7 +43,7 @@ class Receipt(NamedTuple):
     """The receipt of one call of a step.
 
     Attributes:
-        key: the primary key of the row, which is the same for all tries of the call.
+        key: the primary key of the row. It is the step's idempotency key, and so the same for all tries of the call.
         step: the name of the step, for error messages.
         load: converts the stored text to the step's result.
         dump: returns the text to store for a result, and the result as it will be read back. It raises if the step must
@@ -65,6 +67,7 @@ class Receipt(NamedTuple):
                 result.
         """
         try:
+            # The insert returns a row only if the receipt is new.
             if execute(_INSERT, {"key": self.key}):
                 return None
         except Exception as error:
@@ -73,6 +76,7 @@ class Receipt(NamedTuple):
             raise
         [(result,)] = execute(_READ_RESULT, {"key": self.key})
         if result is None:
+            # `_prices.FORK` is a text that says what a fork repeats.
             advice = f"check its rows, then fork the run ({_prices.FORK})"
             raise self.misuse_error(f"an earlier try committed a part of its work; {advice}")
         return str(result)

@@ -23,12 +23,14 @@ def connection_of(step: str, alias: str) -> Any:
     Raises:
         InvalidOptionError: Django is not set up, or the database is unknown or not supported.
     """
+    # Django is optional, and cannot be set up unless the program has imported it.
     registry = sys.modules.get("django.apps")
     if registry is None or not registry.apps.ready:
         advice = "use 'manage.py osp worker' or call django.setup(); for SQLAlchemy, pass a sessionmaker"
         raise InvalidOptionError(OPTION, f"of {step!r} is the alias {alias!r}, but Django is not set up; {advice}")
     from django.db import connections
 
+    # These two reject an unknown alias and an unsupported kind of database.
     check_source(step, alias, is_async=False)
     check_dialect(step, connections[alias].vendor)
     return connections[alias]
@@ -66,6 +68,7 @@ def call_in_transaction(alias: str, receipt: Receipt, function: Callable[[Any], 
                         cursor.execute(CREATE_TABLE)
                 except DatabaseError as error:  # another step may have created it at the same time
                     creation_failure = error
+    # The table was missing both times.
     raise receipt.creation_error(creation_failure) from creation_failure
 
 

@@ -1,8 +1,11 @@
 """The attention requests with which a saga's rollback asks a person what to do when it cannot continue.
 
-A rollback asks when an undo has failed or run out of time, or when work that the undos must wait for has not ended. The
-answer is ``retry`` or ``skip``. Each request takes the next position in the rollback's branch, so its answer is
-replayed like any other outcome. `rollback.py` decides when to ask, and acts on the answer.
+A *rollback* executes a saga's undos in a branch of its own. It asks when an undo has failed or run out of time, or when
+work that the undos must wait for has not ended. The answer is ``retry`` or ``skip``. Each request takes the next
+position in the rollback's branch, so its answer is replayed like any other outcome.
+
+`Rollback` in `rollback.py` builds a `Question` with an ``about_...`` function, awaits `UndoRequest.ask`, and acts on
+the answer.
 """
 
 from __future__ import annotations
@@ -69,7 +72,11 @@ def about_unfinished_work(name: str, position: str, description: str) -> Questio
 
 
 class UndoRequest(RequestWait):
-    """An attention request of a rollback. Creating it takes the next position of the rollback's branch."""
+    """An attention request of a rollback. Creating it takes the next position of the rollback's branch.
+
+    `ask` awaits `outcome` of the base class (`requests/wait.py`). That calls `open` in a commit unless the request is
+    already stored, suspends the branch on `_wait`, and calls `on_decided` once a person has answered.
+    """
 
     def __init__(self, attempt: Attempt, branch: Branch, question: Question) -> None:
         super().__init__(attempt, branch, branch.next_position())
@@ -79,20 +86,23 @@ class UndoRequest(RequestWait):
         """Return ``retry`` or ``skip``: the recorded answer, or else the answer that a person gives.
 
         Args:
-            unfinished_work: checks `is_resolved` again whenever all branches are suspended.
+            unfinished_work: calls `is_resolved` whenever all branches are suspended (`unfinished.py`).
             is_resolved: returns whether the problem has gone away by itself. The request is then withdrawn, and the
                 answer is ``retry``.
         """
         attempt = self.attempt
         recorded = attempt.history.recorded.get(self.position)
+        # Tell the replay that the code has reached this position. This is unrelated to the worker's claim on the run.
         attempt.cursor.claim(self.position)
         if recorded is not None and recorded.completed is not None:
             replayed = await replay_outcome(attempt, self.branch, self.position, recorded.completed)
             return _action_in(replayed.value)
+        # Wait until the replay has caught up. Not `durable`: only an effect has to wait for earlier commits too.
         await attempt.pass_boundary(self.branch, durable=False)
         with unfinished_work.resolve_when(self._wait, lambda: self.is_waiting and is_resolved()):
+            # A record without an outcome means that an earlier pass has opened the request.
             action: str | None = await self.outcome(is_opened=recorded is not None)
-        # The action is None if the problem went away before anyone answered.
+        # The action is None if `resolve_when` has ended the wait: the problem went away before anyone answered.
         return action or await self._withdraw()
 
     async def _withdraw(self) -> str:
@@ -109,11 +119,14 @@ class UndoRequest(RequestWait):
         return c.Entry("request.completed", self.position, "attention", value=encode({"action": action}))
 
     def open(self, transaction: Transaction) -> Any:
+        """Store the request in the transaction, and return the command's `Decision`."""
         claim, question = self.attempt.claim, self._question
+        # The reason `UNDO` marks the request as a rollback's. The stored field "key" has a position.
         payload = encode({"reason": UNDO, "problem": question.problem, "step": question.name, "key": question.position})
-        key = transaction.next_request_key()
+        request_key = transaction.next_request_key()
         digest = shown_digest(question.prompt, payload)
-        command = c.OpenRequest(claim.epoch, key, "attention", self.position, question.prompt, payload, digest)
+        command = c.OpenRequest(claim.epoch, request_key, "attention", self.position, question.prompt, payload, digest)
+        # `claim.key` is the run's key.
         return transaction.apply(claim.key, command)
 
     def on_decided(self, request: RequestState) -> None:

@@ -1,7 +1,8 @@
 """Checks an undo (a saga's compensating step) for common mistakes when the code calls `Saga.undo`.
 
 An undo runs only in a rollback, which is rare. Without these checks, a mistake such as a missing argument would stay
-hidden until something else has already gone wrong.
+hidden until something else has already gone wrong. `saga.py` raises an error for an `undo_problem`, and only logs the
+warning of `LoopVariableDetector`.
 """
 
 from __future__ import annotations
@@ -28,6 +29,7 @@ def undo_problem(fn: object, args: tuple[Any, ...], kwargs: dict[str, Any]) -> s
         return f"a {type(fn).__name__} is not a function; {_PASS_ARGUMENTS}"
     if _wraps_step(fn):
         return f"an undo is already a step, and cannot call ctx.step; {_PASS_ARGUMENTS}"
+    # This works for a plain function as well as for a `@step`.
     definition = step_definition(fn)
     try:
         signature = inspect.signature(definition.function, follow_wrapped=False)  # a decorator may supply arguments
@@ -53,7 +55,7 @@ def _wraps_step(fn: Callable[..., Any]) -> bool:
 
 
 class _Capture(NamedTuple):
-    """A variable in the closure of an undo, when that undo was registered."""
+    """A variable (`cell`) in the closure of an undo, and the `value` that it had when the undo was registered."""
 
     block: str  # the position of the outermost block of the saga
     cell: CellType
@@ -83,6 +85,7 @@ class LoopVariableDetector:
             block = block.outer
         for name, cell in cells_of(fn):
             current = _Capture(block.position, cell, cell.cell_contents)
+            # The first capture is compared with itself, and so never warns.
             earlier = self._last_capture_by_variable.get((fn.__code__, name), current)
             self._last_capture_by_variable[fn.__code__, name] = current
             is_shared = earlier.block == block.position and earlier.cell is cell

@@ -2,8 +2,10 @@
 
 Python cannot stop a thread, so a step that is cancelled or times out *abandons* it. A saga's undos (its compensating
 steps) have to wait for that thread, or it could have its effect after they have run. Only this process knows when the
-thread ends, and by then the runs may be parked or on other workers. So the start and the end are written to their
-journals.
+thread ends, and by then the runs may be parked or on other workers. So both the abandonment and the thread's end are
+written to their journals, where the rollback finds them (`sagas/unfinished.py`).
+
+`step_try.py` calls `report_thread`, and the worker's completer calls `report_running_steps`.
 """
 
 from __future__ import annotations
@@ -41,18 +43,23 @@ def report_thread(attempt: Attempt, step: StepRef, try_number: int, ended: async
     """
     claim = attempt.claim
     name, step_position = step
+    # The code has used no saga, and the run has no ancestor that could be in one.
     if attempt.sagas is None and claim.state.parent is None:
         return
     thread_id = f"{claim.id}:{step_position}:{claim.epoch}:{try_number}"
     value = encode({"thread": thread_id, "step": name, "worker": attempt.worker.key})
+    # By the key of each run, the position of the abandoned work in that run. `note_abandoned` fills it for `note_end`.
     position_by_notified_run: dict[int, str | None] = {}
 
-    def note_start(transaction: Transaction) -> None:
+    def note_abandoned(transaction: Transaction) -> None:
         state = transaction.state(claim.key)
         position: str | None = step_position
         for run in (state, *ancestors(state, transaction.state_if_any)):
+            # `run.saga` is set while the run is inside a saga's block or rolls one back.
             if run.saga is not None and not run.is_final:
                 position_by_notified_run[run.key] = position
+                # The event has no position of its own (None), or a replay would read it as an operation's. It stores
+                # the work's position as its name.
                 transaction.apply(run.key, c.Note(THREAD_ABANDONED, value, None, position))
             # For the parent, the work is at the position at which it has started this child run.
             position = run.position
@@ -62,12 +69,13 @@ def report_thread(attempt: Attempt, step: StepRef, try_number: int, ended: async
             run = transaction.state_if_any(run_key)
             if run is not None and not run.is_final:
                 transaction.apply(run_key, c.Note(THREAD_ENDED, value, None, position))
+                # The rollback may have asked a person about this thread, and can now continue by itself.
                 transaction.apply(run_key, c.WakeRollback())
 
     writer = attempt.worker.writer
     # An attempt whose claim is over can no longer write through its own buffer.
     if claim.is_over:
-        writer.execute_nowait(note_start)
+        writer.execute_nowait(note_abandoned)
     else:
-        attempt.write_buffer.transact(note_start)
+        attempt.write_buffer.transact(note_abandoned)
     ended.add_done_callback(lambda _: writer.execute_nowait(note_end))

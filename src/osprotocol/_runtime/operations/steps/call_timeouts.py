@@ -1,7 +1,10 @@
 """Timeouts for individual calls inside a step, which the step's code may catch before it continues.
 
-Adapters for agent frameworks use this, through `_runtime/adapters.py`, where one step makes several calls and the
-timeout is meant for each of them. A step's own timeout (`timeouts.py`) would end the whole try instead.
+One step of an agent may make several calls, with a timeout that is meant for each of them. A step's own timeout
+(`timeouts.py`) would end the whole try instead. `agents/_langgraph/timeouts.py` gets a `CallTimeouts` through
+`_runtime/adapters.py`, passes each call to `run`, and calls `note_failure` if the step fails.
+
+The *stop signal* is `current_step().cancelled`, the event that asks code in a thread to return.
 """
 
 from __future__ import annotations
@@ -28,7 +31,8 @@ class CallTimeouts:
     async def run(self, call: Callable[[], Awaitable[T]]) -> T:
         """Await a call, and return its result.
 
-        If the call takes too long, it is cancelled, and `current_step().cancelled` is set for the call's code only.
+        If the call takes too long, it is cancelled, and the stop signal is set for its code and for any concurrent
+        calls of `run`. The rest of the step gets a new, unset signal.
 
         Raises:
             StepTimedOutError: the call took too long.
@@ -37,6 +41,7 @@ class CallTimeouts:
         scope = asyncio.timeout(None)
         try:
             async with scope:
+                # The call and its threads keep seeing the present stop signal, even after `_CallTimer` has replaced it.
                 with self._step.sharing_stop_signal(), _CallTimer(self._step, self._timeout_ms, scope):
                     return await call()
         except TimeoutError:
@@ -63,6 +68,7 @@ class _CallTimer:
 
     def __init__(self, step: RunningStep, timeout_ms: int, scope: asyncio.Timeout) -> None:
         self._step = step
+        # `step.run.owner` is the worker.
         self._countdown = Countdown(step.run.owner.clock, timeout_ms)
         self._scope = scope
         self._may_extend = True
@@ -87,4 +93,5 @@ class _CallTimer:
         # Expire the scope before setting the stop signal. Otherwise a thread that obeys the signal could return half a
         # result in time.
         self._scope.reschedule(0)  # a deadline in the past
+        # Set the signal that the call sees, and give the rest of the step a new one.
         self._step.stop_shared_signal()

@@ -38,14 +38,17 @@ async def load_checkpoint(call: StepCall) -> None:
     # Commit first, so that the query sees every step that has run since the checkpoint and may have undone it.
     await attempt.pass_boundary(call.branch, durable=True)
     query = partial(_read_checkpoints, step_key, attempt.claim.state)
-    # The query may be slow, so it is not repeated after new events. Its result is not an outcome for the workflow.
+    # `is_long`: the query may be slow, so it runs on a thread. Not `for_outcome`: other branches may receive their
+    # outcomes meanwhile.
     rows, discard_reason = await await_read(attempt, call.branch, query, is_long=True, for_outcome=False)
     if not rows:
         return
     if not all(is_checkpoint_of(row, call) for row in rows):
+        # The message names the usual cause. Another step or other captured state also leads here.
         discard_reason = "it was saved by a call with other arguments or defaults"
     description = f"its checkpoint of {to_iso(max(row.saved_at for row in rows))}"
     if discard_reason is None:
+        # `call_key` distinguishes the tool calls within the step of an agent.
         call.begin_checkpoints({row.call_key: row.value for row in rows})
         attempt.claim.log("info", f"step {call.name} continues from {description}", (call.name, call.position))
     else:

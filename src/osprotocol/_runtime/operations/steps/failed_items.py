@@ -1,11 +1,14 @@
 """Describes which item of a `ctx.map` or `ctx.gather` a failed step or child run belongs to.
 
 When one call among thousands fails, the error should say which. The text has the item's index in each enclosing
-*fan-out* (a map or a gather) and an excerpt of the arguments. It is computed only for failures.
+*fan-out* (a map or a gather) and an excerpt of the arguments. `_text/excerpts.py` has the wording.
 
-The text is stored with the failure, and the exception that the workflow receives gets its note from that record. So the
-note is the same on replay. Failures that releases up to 0.5.0 recorded get no note, because the workflow may have
-passed the notes on to a step, whose arguments must not change.
+For a failed step, `item_of_step` makes the text, and `item_fields` puts it into the failure's record. For a child run,
+`outcome_with_item` does both. The workflow's exception gets its note (`add_note`) from that record, so the note is the
+same on replay. `item_repr` is separate: it shows an item in the summary of a whole map's failures.
+
+Old releases only: failures that releases up to 0.5.0 recorded get no note, because the workflow may have passed the
+notes on to a step, whose arguments must not change.
 """
 
 from __future__ import annotations
@@ -60,13 +63,14 @@ def item_repr(mapped: Callable[..., Any], item: Any, error: Exception) -> str:
         item: the item for which it has failed.
         error: the failure.
     """
+    # Find the user's function and its arguments, of which the item is the last. Its annotation decides on encryption.
     if starts_runs(mapped):
         workflow, passed_args, _ = workflow_call(mapped, (item,), {})
         function, args = _function_call(workflow, passed_args)
     else:
         function, args, _ = unwrap_partial(mapped, (item,), {})
-    # Releases up to 0.5.0 recorded no items and always used the `repr`. The workflow may have passed that text on to a
-    # step, so it has to stay the same on replay.
+    # Old releases only: those up to 0.5.0 recorded no items and always used the `repr`. The workflow may have passed
+    # that text on to a step, so it has to stay the same on replay.
     is_old_failure = isinstance(error, StepFailedError | ChildFailedError) and not failed_items_of(error)
     if not is_old_failure and is_last_encrypted(function, args):
         return placeholder(item)
@@ -84,8 +88,9 @@ def outcome_with_item(outcome: str, branch: Branch, workflow: Workflow[..., Any]
     """
     outcome_fields = decode(outcome)
     error = outcome_fields["error"] or {}
-    has_lost_race = error.get("type") == Withdrawn.__name__
-    if outcome_fields["status"] == "completed" or has_lost_race:
+    # `Withdrawn` means that the parent stopped waiting for the child, which is no failure of the item.
+    is_withdrawn = error.get("type") == Withdrawn.__name__
+    if outcome_fields["status"] == "completed" or is_withdrawn:
         return outcome
     texts = item_of_child(branch, workflow, arguments)
     if inner_items := items_in(error.get("details")):
@@ -120,8 +125,11 @@ def _indexes_of(branch: Branch) -> list[int]:
     """Return the index of a branch in the results of each map and gather around it, from the outermost."""
     indexes: list[int] = []
     while branch.group is not None and branch.parent is not None:
+        # Other groups, such as a race, have no indexes. A map over a set may have them in another order than its
+        # branches.
         if branch.group.indexes is not None:
-            # A prefix ends with the number of the branch in its group, from 1: ``"3.2."`` is the second branch.
+            # `base_prefix` is how the branch's positions begin, apart from sagas. It ends with the number of the branch
+            # in its group, from 1: ``"3.2."`` is the second branch.
             number = int(branch.base_prefix.split(".")[-2])
             indexes.insert(0, branch.group.indexes[number - 1])
         branch = branch.parent

@@ -2,8 +2,11 @@
 
 A terminal sends Ctrl-C, and a platform may send SIGTERM, to the subprocesses of steps as well as to the worker. A step
 then fails only because the worker is stopping. Such a try must not count as a failure; the next worker executes the
-step again. The subprocess may get its signal first, so a try that looks terminated waits briefly for the worker's
-signal.
+step again.
+
+The signal handlers (`_engine/signals.py`, `cli/interrupt.py`) call `note_interruption`. A subprocess may get its signal
+before the worker does. So if a try's error `may_come_from_sigterm`, `step_try.py` awaits `wait_for_stop_notice` before
+it judges the try.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
 """Computes the key under which a call of a step counts against its limit.
 
 A limit with a key applies to each value of the key separately, for example to each customer. The key is either a
-constant, or a function of the user's that receives the step's arguments. All workers must get the same text for the
-same key, because the text selects the queue in which the call waits.
+constant (`Limit.key`), or the result of a function of the user's that receives the step's arguments (`Limit.key_of`).
+All workers must get the same text for the same key, because `limit.py` derives from it the queue in which the call
+waits.
 """
 
 from __future__ import annotations
@@ -51,9 +52,9 @@ def _arguments_for(key_of: Callable[..., Any], function: Callable[..., Any], pas
         key_signature = inspect.signature(key_of)
     except (TypeError, ValueError):
         return passed  # one of the functions has no signature, or the step's call will fail anyway
-    by_position = bound.args, bound.kwargs
+    without_defaults = bound.args, bound.kwargs
     bound.apply_defaults()
-    forms = (bound.args, bound.kwargs), by_position, passed, ((), dict(bound.arguments))
+    forms = (bound.args, bound.kwargs), without_defaults, passed, ((), dict(bound.arguments))
     return next((form for form in forms if _accepts(key_signature, form)), passed)
 
 
@@ -82,4 +83,5 @@ def _text_of(key: Any) -> str:
     prints_as_address = str(key) == object.__repr__(key)
     if prints_as_address:
         raise TypeError(f"no two objects of the class {type(key).__name__} would share a limit")
+    # The order in which a set prints differs between processes, so sets are sorted.
     return str(key if type(key) in (str, int) else with_sorted_sets(key))

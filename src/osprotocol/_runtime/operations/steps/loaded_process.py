@@ -3,6 +3,9 @@
 Starting a process and importing the step's module takes time. If the step asked for its limit first, the tries that the
 limit admits during that time would all begin together, and exceed the rate. So `limit.py` reserves a process and has it
 import the module before it asks.
+
+A *session* is the worker's handle on one step process (`ProcessSession` in `_runtime/core/pools/session.py`), and to
+*load* a step is to import its function there.
 """
 
 from __future__ import annotations
@@ -25,6 +28,7 @@ class LoadedProcess:
     def __init__(self, call: StepCall) -> None:
         self._call, self._processes = call, call.attempt.worker.processes
         self._loading: asyncio.Task[None] | None = None
+        """The task that makes the reserved process load the step; None if `reserve` has not had to start one."""
 
     async def reserve(self) -> None:
         """Reserve a process, and wait until it has imported the step's function.
@@ -37,13 +41,16 @@ class LoadedProcess:
             return
         try:
             payload, modules = dump_call(call.definition, *call.original_arguments)
+        # The call cannot be sent to a process.
         except UsageError:
             return
         loaded = Wait()
         self._loading = start_task(session.load(call.name, payload, modules))
         self._loading.add_done_callback(lambda _: scheduler.resolve(loaded))
+        # `is_busy` keeps the run from being parked meanwhile.
         await scheduler.wait_on(call.branch, loaded, is_busy=True)
         if call.name not in session.loaded_steps:
+            # The import has failed.
             self.release()
 
     def release(self) -> None:

@@ -1,8 +1,12 @@
 """A shortcut for the single step of a task whose input is long and plain JSON.
 
-An ordinary call inspects and copies its arguments before the first try, which is expensive for a long input. A new task
-needs neither: no record exists to compare the call with, and no workflow code refers to the arguments. If they are
-needed after all, they can be loaded from the run's input again. `execute.py` uses `PlainTaskCall` where `fits` allows.
+A *task* (`@task`) is a workflow that consists of one step. An ordinary call of a step inspects and copies its arguments
+before the first try, which is expensive for a long input. A new task needs neither: no record exists to compare the
+call with, and no workflow code refers to the arguments. If they are needed after all, they can be loaded from the run's
+input again. `execute.py` uses `PlainTaskCall` where `fits` allows.
+
+To *describe* a call is to compute the digest by which a later pass recognizes it. The cheap digest covers only the data
+in the arguments. The *full* digest also identifies the function and what it captures.
 """
 
 from __future__ import annotations
@@ -38,6 +42,7 @@ class PlainTaskCall(StepCall):
     __slots__ = ("_declared", "_has_tried", "_reload", "_variables")
 
     def __init__(self, attempt: Attempt, branch: Branch, definition: StepDefinition, arguments: CallArguments) -> None:
+        # `ParsedJsonReader` takes the arguments for the plain JSON that they are, without inspecting them.
         super().__init__(attempt, branch, definition, Arguments(*arguments, ParsedJsonReader()))
         self._declared = definition
         self._reload: Callable[[], CallArguments] | None = attempt.caller.reload_input
@@ -52,20 +57,27 @@ class PlainTaskCall(StepCall):
         digest. That requires a plain function, and no context variables set by the workflow.
         """
         history = attempt.history
+        # The run is no retry or fork (`state.origin`), and no earlier pass has left a record or crashed.
         is_new = attempt.claim.state.origin is None and not (history.has_operations or history.crashes)
+        # `definition.origin` is unrelated: it is set only for a plain function, and not for a closure or a bound
+        # method.
         return is_new and bool(definition.origin) and not attempt.caller.variables_set_by_code()
 
     def prepare_records(self, begun: Recorded | None) -> None:
+        """Compute only the cheap digest, and copy nothing. This is called once, before the first try."""
         self.describe_data()
 
     def arguments_for_try(self) -> CallArguments:
+        """Return the loaded arguments for the first try, and fresh ones for each later try."""
         if self._has_tried:
             self._describe_fully()
         self._has_tried = True
         return super().arguments_for_try()
 
     def entry(self, type: str, value: str | None = None, started_at: int | None = None) -> c.Entry:
-        # A retry of the run has to match this record with a call, and needs the full digest for that.
+        """Return a journal entry for this call, with the full digest unless the entry is an ordinary success."""
+        # A retry of the run has to match this record with a call, and needs the full digest for that. Even a success
+        # may be followed by a retry, if the worker has lost the run or the run was cancelled.
         may_be_retried = (
             type != "step.completed" or self.attempt.claim.is_over or self.attempt.cancellation.is_delivered
         )
@@ -74,6 +86,7 @@ class PlainTaskCall(StepCall):
         return super().entry(type, value, started_at)
 
     def excerpt(self, failures: int) -> dict[str, Any]:
+        """Return what people are shown of the arguments, which are loaded again because a try may have changed them."""
         self._describe_fully()
         return super().excerpt(failures)
 
@@ -83,7 +96,9 @@ class PlainTaskCall(StepCall):
             return
         executed_definition = self.definition  # perhaps a wrapper by now
         self.describe_as(self._declared, Arguments(*self._reload()))
-        # The digest depends on context variables, and the timer that records long steps calls this with other ones.
+        # `complete` computes the full digest and copies the arguments. The digest depends on context variables, and the
+        # timer that records long steps calls this method with other ones.
         self._variables.run(self.complete)
         self.redefine(executed_definition)
+        # `complete` may have set `identity`. Only `watch_arguments` needs that, before the first try.
         self._reload = self.identity = None

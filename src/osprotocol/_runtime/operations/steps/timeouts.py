@@ -1,11 +1,12 @@
 """Enforces the timeout and the idle timeout of one try of a step.
 
 The *timeout* counts from the start of the function. The *idle timeout* counts from the step's last checkpoint or report
-of progress. When either expires, `TryTimer` cancels the asyncio task that waits for the step.
+of progress. `Try` in `step_try.py` starts and cancels a `TryTimer`, which has a `_Deadline` for each of the two. When
+either expires, it cancels the asyncio task that waits for the step, and `Try` raises the timeout's error.
 
 A step should not time out for a delay that is not its fault. So a timer starts over after a stop in a debugger, and
-once if other code has blocked the event loop past the deadline of an async step. `call_timeouts.py` also uses
-`Countdown`.
+once if other code has blocked the event loop past the deadline of an async step. `Countdown` detects both cases, also
+for `call_timeouts.py`.
 """
 
 from __future__ import annotations
@@ -68,7 +69,8 @@ class TryTimer:
         step: the try to time.
         branch: the branch whose asyncio task is cancelled.
         options: the step's options, with its timeouts.
-        stall: measures how long each branch blocks the event loop, while the branch has an entry in `stall.blocked_s`.
+        stall: adds the seconds for which a branch blocks the event loop to that branch's entry in `stall.blocked_s`.
+            It measures only branches that have an entry, so `start` adds one and `cancel` removes it.
     """
 
     def __init__(self, step: RunningStep, branch: Branch, options: StepOptions, stall: LoopUsage) -> None:
@@ -100,7 +102,8 @@ class _Deadline:
         self._ms, self._is_idle = ms, is_idle
         self._clock = step.run.owner.clock
         self._countdown = Countdown(self._clock, ms)
-        # Only a step that runs on the event loop gets more time after the loop was blocked, and only once.
+        # Only a step that runs on the event loop (`slots` is None) gets more time after the loop was blocked, and only
+        # once.
         self._may_extend = step.slots is None
 
     def start(self) -> None:
@@ -110,6 +113,7 @@ class _Deadline:
         self._countdown.cancel()
 
     def _count_from(self, since: int) -> None:
+        """Count from the instant `since`, and note for how long the step had blocked the event loop until now."""
         self._blocked_before_s = self._blocked_s_by_branch[self._branch]
         self._countdown.start(since, self._fire)
 
@@ -118,6 +122,7 @@ class _Deadline:
         step, countdown = self._step, self._countdown
         # A thread or process may have returned in time, although the event loop has not received its result yet.
         has_returned_in_time = step.returned_at is not None and step.returned_at <= countdown.due_at
+        # If `timeout_error` is set, the try has already timed out, as by its other deadline.
         if has_returned_in_time or step.timeout_error is not None:
             return
         if countdown.was_debugged():
@@ -132,7 +137,7 @@ class _Deadline:
         else:
             step.time_out(self._ms, is_idle=self._is_idle)
             assert self._branch.task is not None
-            self._branch.task.cancel()  # `Try` takes this back, and raises `step.timeout_error`
+            self._branch.task.cancel()  # `Try` catches this, and raises `step.timeout_error` instead
 
     def _has_waited_for_loop(self) -> bool:
         """Return whether other code has blocked the event loop past the deadline.

@@ -1,8 +1,11 @@
 """Stores what agent adapters need to remember about a tool call, such as the rule that was applied to it.
 
-The data is the value of a *marker*, a journal record that takes no position in the order of operations. So it can be
-written while a step is running, it does not shift the positions of other operations, and a retry of the run inherits
-it. Adapters get a `MarkerStorage` through `_runtime/adapters.py`.
+The data is the value of a *marker* (`_runtime/stored/markers.py`), a journal event that is filed under a position but
+does not use that position up. So it can be written while a step is running, it does not shift the positions of
+operations, and a retry of the run inherits it.
+
+Adapters get a `MarkerStorage` through `_runtime/adapters.py`: from `next_storage` for a tool call in workflow code, and
+directly for one inside a step. `agents/_calls.py` defines the fields.
 """
 
 from __future__ import annotations
@@ -30,7 +33,7 @@ _RUN_GONE_MESSAGE = "the run no longer runs here"
 
 
 class _ToolCallCounts(Counter[tuple[str, type, str]]):
-    """How often this pass has made each call, by position, kind of marker and digest of the call."""
+    """How often this pass has made each tool call, by position, class of marker and digest of the call."""
 
 
 class MarkerStorage:
@@ -69,14 +72,17 @@ class MarkerStorage:
 
     def _write(self, data: bytes, is_awaited: bool, done: Future[None]) -> None:
         write_buffer = self._attempt.write_buffer
+        # The format keeps the run from workers of releases up to 0.3.0, which know only `ToolVerdict`.
         if isinstance(self._marker, ToolCallRecord):
             write_buffer.require_format(SAFE_RECOVERY)
+        # `storable` puts a large value outside the journal. Later effects wait for the commit of a `critical` marker.
         self._attempt.journal.mark(self._position, self._marker, write_buffer.storable(data), critical=is_awaited)
         if is_awaited:
             # Writes commit in order, so the commit of this empty one shows that the marker is durable.
             write_buffer.transact(lambda _: None, partial(self._on_commit, done))
 
     def _on_commit(self, done: Future[None], operation: Operation) -> None:
+        """Complete `done` after the commit of a write. If the commit has failed, the worker gives up the run."""
         claim = self._attempt.claim
         if operation.error is not None:
             claim.lose(operation.error)
@@ -94,6 +100,7 @@ class MarkerStorage:
         def run() -> None:
             try:
                 work(done)
+            # The run is leaving this worker.
             except Unwind:
                 done.set_exception(asyncio.CancelledError(_RUN_GONE_MESSAGE))
 
@@ -122,11 +129,15 @@ def next_storage(
         None outside of the workflow's own code, for example inside a step, or if the run has left this worker.
     """
     attempt = executing_attempt.get()
+    # `running` holds an `OwnCode` in workflow code, and the current step inside a step.
     if attempt is None or attempt.claim.is_over or not isinstance(running.get(), OwnCode):
         return None
     if (branch := attempt.scheduler.current_branch()) is not None:
+        # All markers of a branch are filed under its first position, and their digests and numbers tell them apart.
         position = f"{branch.prefix}1"
     elif (hosted := hosting.get()) is not None:
+        # Hosted tasks share the position of their `ctx.host`. `timeless_task` identifies the calling task across
+        # passes.
         position = hosted.numbering.position
         call = call or hosted.numbering.caller.timeless_task
     else:
