@@ -34,6 +34,7 @@ def first_name_in(code: CodeType) -> str | None:
 def has_string(code: CodeType, text: str) -> bool:
     """Return whether a string is a constant of some code, of the code in it, or in one of their tuples and sets."""
     constants: list[object] = [code]
+    # The list grows during the loop, which so reaches nested constants too.
     for constant in constants:
         if constant == text:
             return True
@@ -75,10 +76,12 @@ def reachable_after(code: CodeType, offset: int, within: Container[int]) -> Iter
     """Yield the instructions that can be executed after the one at an offset, if nothing raises.
 
     Args:
-        code: of the function.
-        offset: of the instruction at which the paths begin.
-        within: the offsets that a path may visit. It ends at any other.
+        code: the function's code.
+        offset: the instruction after which the paths begin.
+        within: the offsets that a path may visit. A path ends at any other offset.
     """
+    # `pending` has the offsets at which paths begin. `instructions_from` rounds `offset + 1` up to the next
+    # instruction.
     pending, visited = [offset + 1], set[int]()
     while pending:
         for instruction in instructions_from(code, pending.pop()):
@@ -87,6 +90,7 @@ def reachable_after(code: CodeType, offset: int, within: Container[int]) -> Iter
             visited.add(instruction.offset)
             yield instruction
             if instruction.opcode in _JUMP_OPCODES:
+                # The `argval` of a jump is the offset of its target.
                 pending.append(instruction.argval)
             if instruction.opname in _UNCONDITIONAL_JUMPS or instruction.opname in _EXITS:
                 break

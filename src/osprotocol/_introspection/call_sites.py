@@ -22,8 +22,9 @@ def called(name: str) -> CallSite:
     Call it directly in the method of the context, since a helper in between would be taken for the user's code.
 
     Args:
-        name: of that method, as the user writes it: ``"ctx.now"``.
+        name: the method's name, as the user writes it: ``"ctx.now"``.
     """
+    # Frame 0 is this function, 1 is the context's method, and 2 is the user's code.
     frame = sys._getframe(2)
     return name, frame.f_code, frame.f_lasti
 

@@ -27,6 +27,7 @@ class CoroutineVariables(NamedTuple):
 
 def is_set(cell: CellType) -> bool:
     """Return whether a variable of a closure has a value. Reading one that has none raises `ValueError`."""
+    # An empty cell refers to no object.
     return bool(gc.get_referents(cell))
 
 
@@ -53,8 +54,9 @@ def assigns(code: CodeType, name: str) -> bool:
 def enclosing_variables(function: FunctionType) -> dict[str, Any]:
     """Return the variables of the functions around a nested function, by name. The innermost definition wins.
 
-    The closure has only those that the function's body uses. The others, such as a class that only an annotation names,
-    are found while the enclosing function is still on the stack. That function is recognized by its qualified name.
+    The closure has only the variables that the function's body uses. The others, such as a class that only an
+    annotation names, are found only if the enclosing function is still on the stack. Its frame is recognized by name:
+    ``outer`` encloses ``outer.<locals>.inner``.
     """
     variables = {name: cell.cell_contents for name, cell in cells_of(function)}
     frame: FrameType | None = sys._getframe(1)

@@ -1,4 +1,7 @@
-"""Describes *foreign awaits*, those of anything but a context operation: what code waits for, and at which line.
+"""Reads what suspended code waits for, and at which line.
+
+A *foreign await* is an await in workflow code of anything but a context operation, which a replay cannot reproduce.
+`name_of_awaited` and `await_location` describe it for the `ForeignAwaitError`. `awaits_other_tasks` serves `ctx.host`.
 
 README.md in this folder has a row for each guess, with its safe default and what happens if it is wrong.
 """
@@ -15,6 +18,7 @@ from osprotocol._introspection.user_code import is_user_frame
 from osprotocol.errors import ForeignAwaitError
 
 _STARTING_METHODS = frozenset(("Workflow.start", "Run.start", "Client.start", "Client.start_many"))
+"""The qualified names of our methods that start a run. Update them when such a method is renamed."""
 
 
 def name_of_awaited(coroutine: Any, awaited: Any) -> str:
@@ -25,6 +29,7 @@ def name_of_awaited(coroutine: Any, awaited: Any) -> str:
         awaited: what it has yielded to the event loop, usually a future.
     """
     if _is_starting_a_run(coroutine):
+        # The error recognizes this phrase, "the start of a run", and then advises `ctx.start`.
         return ForeignAwaitError._START
     if awaited is None:
         return "a bare yield (asyncio.sleep(0))"
@@ -45,7 +50,12 @@ def await_location(coroutine: Any) -> str:
 
 
 def awaits_other_tasks(task: asyncio.Task[Any]) -> bool:
-    """Return whether a task only waits for other tasks. False if that cannot be told, which just delays a report."""
+    """Return whether a task only waits for other tasks; False if that cannot be told.
+
+    `_runtime/hosting/hosted.py` asks, to learn whether replayed code is blocked and so will never make a recorded call.
+    A wrong False only delays its report of that mismatch.
+    """
+    # This private attribute of asyncio is the future for which the task waits.
     awaited = getattr(task, "_fut_waiter", None)
     if awaited is None or awaited.done():
         return False
@@ -67,7 +77,8 @@ def _are_tasks(futures: Iterable[object]) -> bool:
 def _directly_awaited_frames(coroutine: Any) -> Iterator[FrameType]:
     """Yield the frames of a suspended coroutine, from the outermost.
 
-    Unlike `await_chain`, this stops at a wrapper such as that of a context operation, and at an asynchronous generator.
+    Unlike `await_chain` in `stacks.py`, this stops at a wrapper such as that of a context operation, and at an
+    asynchronous generator.
     """
     while coroutine is not None:
         frame = getattr(coroutine, "cr_frame", None) or getattr(coroutine, "gi_frame", None)

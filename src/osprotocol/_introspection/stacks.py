@@ -20,6 +20,7 @@ from osprotocol._foundation.packages import INSTRUMENTATION, is_infrastructure, 
 # The runtime's frames are recognized by the names of their modules, so these must follow when a module moves.
 _RUNTIME_PACKAGES = ("osprotocol._runtime.", "osprotocol._introspection.")
 _DRIVER_MODULE = "osprotocol._runtime.core.driver"
+"""The module that resumes the coroutine of each branch. On a stack, its frame marks where the branch's code begins."""
 _HOSTING_MODULE = "osprotocol._runtime.hosting.hosted"
 _ASYNC_FLAGS = inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
 
@@ -100,12 +101,15 @@ def frames_of_branch() -> Iterator[FrameType]:
 
 
 def calling_line() -> SourceLine:
-    """Return the line of the branch's innermost coroutine, which calls the runtime directly or through a function."""
+    """Return the current line of the branch's innermost coroutine.
+
+    If that coroutine calls the runtime through a plain helper function, this is the line that calls the helper.
+    """
     return current_line(next(frame for frame in frames_of_branch() if frame.f_code.co_flags & _ASYNC_FLAGS))
 
 
 def callers() -> Iterator[StackEntry]:
-    """Return the stack above the function that calls this one, from the innermost entry."""
+    """Return the stack without the function that calls `callers`: first that function's caller, then outward."""
     return _entries_from(sys._getframe(2))
 
 
@@ -116,10 +120,11 @@ def _entries_from(frame: FrameType | None) -> Iterator[StackEntry]:
 
 
 def calling_module(skipped_packages: Container[str]) -> str:
-    """Return the name of the nearest module on the stack above the function that calls this one.
+    """Return the name of the nearest module on the stack, not counting the function that calls `calling_module`.
 
     Args:
-        skipped_packages: those that only pass calls on. If the stack has no others, its outermost module is returned.
+        skipped_packages: the packages that only pass calls on. If the stack has no others, its outermost module is
+            returned.
     """
     frame = sys._getframe(2)
     while package_of(module := _module_name(frame)) in skipped_packages and frame.f_back is not None:
@@ -161,13 +166,15 @@ def frames_of(coroutine: Any) -> Iterator[FrameType]:
 
 def frames_of_workflow(coroutine: Any) -> Iterator[FrameType]:
     """Yield the frames of a suspended workflow, given the runtime's coroutine that has called its function."""
+    # Begin at what the runtime's coroutine awaits, because `frames_of` would stop at that coroutine's own frame.
     return frames_of(getattr(coroutine, "cr_await", None))
 
 
 def application_frames(task: asyncio.Task[Any]) -> Iterator[FrameType]:
     """Yield the user's frames in a suspended task of hosted code.
 
-    Those of frameworks are left out, because frameworks do ordinary work when a context manager exits.
+    Callers look for cleanup code in these frames. The frames of frameworks are left out, because frameworks do ordinary
+    work when a context manager exits.
     """
     return (frame for frame in frames_of(task.get_coro()) if not is_infrastructure(module_of(frame)))
 

@@ -39,9 +39,11 @@ def build_traceback(entries: Sequence[TracebackEntry]) -> TracebackType | None:
             co_filename=entry.file, co_name=entry.function, co_qualname=entry.function, co_firstlineno=entry.line
         )
         generator = FunctionType(code, {"__name__": entry.module})()  # the only way to a frame that never runs
+        # The arguments are the next inner entry, the frame, the offset of its instruction (-1 for none) and the line.
         traceback = TracebackType(traceback, generator.gi_frame, -1, entry.line)
     return traceback
 
 
 def _never_started() -> Iterator[None]:
+    """Serve as the template for the code of each frame in `build_traceback`."""
     yield

@@ -1,7 +1,8 @@
 """The stored form of calls. A *call* is a message to a run whose sender waits for exactly one answer.
 
 A call is stored like any message, with `SUFFIX` after its name. Its answer is JSON such as
-``{"message":7,"outcome":"replied","value":42}``, where 7 is the number of that message.
+``{"message":7,"outcome":"replied","value":42}``, where 7 is the number of that message. The sender waits for the answer
+in `_engine/messenger.py`, and the workflow's code gives it in `_runtime/operations/conversation.py`.
 """
 
 from __future__ import annotations
@@ -11,6 +12,13 @@ from typing import Final, Literal
 from osprotocol._values.large import has_head, with_last_field
 
 Outcome = Literal["replied", "rejected", "invalid", "ended", "withdrawn"]
+"""How a call was answered.
+
+- ``replied``, ``rejected``: by the workflow's code.
+- ``invalid``: the value did not fit what the code waits for, so the code never received the call.
+- ``ended``: the chapter ended before the code answered.
+- ``withdrawn``: the call was taken back before the run received it.
+"""
 
 ANSWERED: Final = "call.answered"
 """The type of the event that records the answer to a call."""

@@ -1,8 +1,13 @@
 """The handlers for chapters, which keep the journal of a long-lived run short (Temporal's continue-as-new).
 
 With `ctx.continue_with`, a run begins again from its first line, with new input but the same id, and replay ignores the
-earlier events. A request whose answer the code has not seen is *carried* into the next chapter, and *reused* if the
-code asks the same question there, so that no vote or answer is lost.
+earlier events. So that no vote or answer is lost, a request whose answer the code has not seen is *carried* into the
+next chapter, and *reused* if the code asks the same question there. `decide` calls the handlers in this order:
+
+1. `continue_with`, and in the same commit `carry_over` for each such request (sent by `_engine/runs/chapters.py`).
+2. `reuse_request`, when the new chapter asks again (sent by `_runtime/operations/requests/ask.py`).
+
+The events of the last two store `ask_digest`, the fingerprint by which the same question is recognized.
 """
 
 from __future__ import annotations
@@ -34,11 +39,13 @@ def continue_with(transition: Transition, command: ContinueWith) -> None:
         if request.is_open and request.id not in command.carried
     ]
     for position in dict.fromkeys(abandoned_positions):
+        # A request without a position, such as a gate, concerns the whole run and stays open.
         if position is not None:
             transition.close_open_requests(position)
-    number = transition.emit(CONTINUED, name=str(command.chapter), text=command.input)
+    # `command.chapter` counts the chapters from 1, whereas `RunState.chapter` is the number of this event.
+    event_number = transition.emit(CONTINUED, name=str(command.chapter), text=command.input)
     transition.set(
-        chapter=number,
+        chapter=event_number,
         attempt=1,
         attempt_at=transition.now,
         active_us=0,
@@ -48,12 +55,13 @@ def continue_with(transition: Transition, command: ContinueWith) -> None:
         deaths=0,
         retrying=None,
         trace_context=next_trace_context(transition.state.trace_context),
+        # The worker gives up its claim. `wake` below makes the run ready for the next claim.
         owner=None,
         executing=False,
         wake_at=None,
         requests=tuple(request for request in transition.state.requests if request.is_open),
     )
-    transition.wake(number)
+    transition.wake(event_number)
 
 
 def carry_over(transition: Transition, command: CarryOver) -> None:
@@ -75,9 +83,10 @@ def reuse_request(transition: Transition, command: ReuseRequest) -> None:
     request = request._replace(position=command.position)
     transition.put_request(request)
     data = request_event_data(request)
-    number = transition.emit("request.reused", data, command.position, request.kind, digest=command.ask_digest)
+    event_number = transition.emit("request.reused", data, command.position, request.kind, digest=command.ask_digest)
     if not request.is_open:
-        transition.wake(number)  # The request was decided between the chapters.
+        transition.wake(event_number)  # The request was decided between the chapters.
+    # The sender of the command gets this as `Decision.reply`.
     transition.reply = request
 
 

@@ -11,6 +11,9 @@ These field names mean the same in every command. Instants are microseconds sinc
   rejected, if it does not apply.
 - `forgotten` and `offered` are positions that a retry no longer replays. A forgotten operation is executed again, and
   the outcome of an offered one is reused if the code makes the same call.
+
+`_apply` in `decide.py` leads from each command to its handler. A *gate* is a request that was opened from outside the
+run's code. A *slot* is the right to execute under a concurrency or rate limit.
 """
 
 from __future__ import annotations
@@ -24,7 +27,10 @@ from osprotocol.protocol.approval import Channel
 from osprotocol.protocol.timeout import Timeout
 
 DISCARDED_RESULT = "step.discarded"
-"""The type of a late `Entry` whose step returned after it had seen its stop signal. It is stored as a late failure."""
+"""The type of an `Entry` whose step returned after it had seen its stop signal, so that the result may be partial.
+
+`late_result_text` in `decide.py` stores it as a failure for which no code is waiting any more.
+"""
 
 
 class Entry(NamedTuple):
@@ -81,9 +87,10 @@ class Start(NamedTuple):
         input: the arguments, which are stored in the run's first event.
         start_at: the time of a delayed start.
         claim: the claim of a worker that takes the run in the same commit.
-        former_input: the input with unsorted sets, as an earlier release may have stored it for the same idempotency
-            key.
-        former_line: likewise `line`, as the existing runs that share this start's own limit may have it.
+        former_input: old releases only: the input with unsorted sets, as one of them may have stored it for the same
+            idempotency key.
+        former_line: likewise for `line`, the name of the limit's queue, as existing runs under this start's own limit
+            may have it.
     """
 
     key: int
@@ -135,7 +142,7 @@ class AcquireSlot(NamedTuple):
 class ChangeLimit(NamedTuple):
     """Move a run to its workflow's changed limit. A run that has not begun queues again; any other run has a slot.
 
-    `line` and `source` are the new values of `RunState.line` and `RunState.limit_source`.
+    `line` (the name of the limit's queue) and `source` are the new `RunState.line` and `RunState.limit_source`.
     """
 
     line: str | None
@@ -315,7 +322,7 @@ class ContinueWith(NamedTuple):
 
 
 class CarryOver(NamedTuple):
-    """Keep a request whose answer no code has seen for the chapter that begins. See `OpenRequest` for `ask_digest`."""
+    """Carry a request whose answer no code has seen into the new chapter. `ask_digest` is as in `OpenRequest`."""
 
     request_id: str
     ask_digest: str
@@ -339,8 +346,7 @@ class RecordTimeout(NamedTuple):
 class Pause(NamedTuple):
     """Pause a run and its descendants.
 
-    The store fills in `gate_above` if an ancestor waits at a gate (a request that was opened from outside its code). It
-    is the reason for the pause that the run inherits from that gate.
+    If an ancestor waits at a gate, the store fills in `gate_above`: the reason for the pause that the run inherits.
     """
 
     by: str
@@ -395,6 +401,7 @@ class OpenRequest(NamedTuple):
         ask_digest: the fingerprint of the call that asks, which replay compares.
         timeout_ms, escalate_ms: how long after its opening the request expires, and is escalated.
         release: the worker gives up its claim in the same commit.
+        key: an unused key for the request's row.
     """
 
     epoch: int | None
@@ -568,7 +575,10 @@ BY_NEW_CODE = '{"by":"code"}'
 
 
 class QueueStep(NamedTuple):
-    """Record that a try of a step waits for the limit named `limit`. `until` is the end of that limit's pause."""
+    """Record that a try of a step waits for the limit named `limit`.
+
+    `reason` is ``concurrency``, ``rate`` or ``pause``. `until` is the end of that limit's pause.
+    """
 
     epoch: int
     position: str
@@ -590,7 +600,11 @@ class WakeRollback(NamedTuple):
 
 
 class ChildChanged(NamedTuple):
-    """Notify a parent that a child has changed its category: ``moving``, ``waiting``, ``ended``, or "" if it is new."""
+    """Notify a parent that a child has moved from the category `before` to `after`.
+
+    The categories are ``moving``, ``waiting`` (its status is ``awaiting``) and ``ended``. `before` is "" for a new
+    child.
+    """
 
     child_id: str
     position: str

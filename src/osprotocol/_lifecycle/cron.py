@@ -1,7 +1,11 @@
 """Rewrites cron fields from the spellings of other schedulers into the plain form that is stored.
 
-Workers of earlier releases must be able to read a stored rule, so `?` and ranges that wrap around are rewritten before
-a schedule is saved. `oversized_step` explains a common mistake. `ticks.py` evaluates the rules.
+A cron *rule* has five *fields*. A field is a comma-separated list of *terms*, such as ``1-5`` or ``*/15``, where 15 is
+the *step*.
+
+Workers of earlier releases must be able to read a stored rule, so `plain_fields` rewrites `?` and ranges that wrap
+around before a schedule is saved. `oversized_step` words the warning about a common mistake. `ticks.py` evaluates the
+rules.
 """
 
 from __future__ import annotations
@@ -55,7 +59,10 @@ def _plain_field(text: str, field: _Field) -> str:
 
 
 def _unwrapped(term: str, field: _Field) -> str:
-    """Return a range that wraps around as a list, such as ``22,23,0,1`` for the hours ``22-1``; others unchanged."""
+    """Expand a term that wraps around into a list, such as ``22,23,0,1`` for the hours ``22-1``.
+
+    Any other term, including an invalid one, is returned unchanged.
+    """
     range_match = re.fullmatch(r"(\w{1,3})-(\w{1,3})(?:/([1-9][0-9]?))?", term.upper())  # FIRST-LAST or FIRST-LAST/STEP
     if range_match is None:
         return term
@@ -82,7 +89,7 @@ def _value(word: str, field: _Field) -> int | None:
 
 
 def oversized_step(text: str) -> str | None:
-    """Return what a rule really does if a step is longer than its field, as in ``*/90 * * * *``; otherwise None."""
+    """Return a warning if a step is longer than its field, as in ``*/90 * * * *``; otherwise None."""
     for part, field in zip(text.split(), _FIELDS, strict=False):
         for step in re.findall(r"/([0-9]{1,9})", part):
             if int(step) > len(field.values):

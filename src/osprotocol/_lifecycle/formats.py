@@ -2,7 +2,10 @@
 
 A worker executes only the runs whose format it knows. A run has the first format until it stores something that older
 workers would misread. The format says who may execute a run, and not how to read a record: one journal can have records
-of several releases. To add a format, see ``tests/releases/README.md``.
+of several releases.
+
+The numbers are stored, so they never change. Each constant says what older workers would get wrong; adding a format
+does not depend on those details. To add one, see ``tests/releases/README.md``.
 """
 
 from typing import Any, Final
@@ -31,8 +34,9 @@ NEWEST_FORMAT: Final = STEP_LIMITS
 def tried_field(format: int) -> str:
     """Return the payload field in which an attention request lists the code versions that do not match its run.
 
-    A worker up to 0.2.0 that finds ``tried`` claims the run when it joins, in one commit with the runs that it can
-    read. So runs of later formats hide the list under another name.
+    Old releases only: a starting worker up to 0.2.0 claims the runs whose requests have ``tried``, whatever their
+    format, in one commit with the runs that it can read. So runs of later formats hide the list from it under another
+    name.
     """
     return "tried" if format == FIRST_FORMAT else "triedCodes"
 

@@ -24,9 +24,11 @@ def is_interrupt(request: Request | RequestState) -> bool:
     if request.kind != "input":
         return False
     if not isinstance(request, RequestState):
+        # `snapshot.py` has set this flag from the stored request, by the rule below.
         return request._is_interrupt
     if not _is_from_interrupt(request):
         return False
+    # The mark only says that a Python type reads the answer. Without it, the schema is empty if any value is accepted.
     schema = without_type_mark(decode(request.schema))
     return not schema or schema.get("type") == "boolean"
 
@@ -49,9 +51,10 @@ def counts_as(request: Request | RequestState, kinds: tuple[str, ...]) -> bool:
 
 
 def open_requests_for(requests: Iterable[AnyRequest], kinds: tuple[str, ...]) -> list[AnyRequest]:
-    """Return the open requests that an answer for these kinds may be meant for, if the answer names no request.
+    """Return the open requests that an answer may be meant for, if the answer names no request.
 
-    A vote is taken to mean an interrupt only if no approval is open.
+    `kinds` are the kinds of request that the answer fits. A vote, which fits ``approval``, is taken to mean an
+    interrupt only if no approval is open.
     """
     candidates = [request for request in requests if request.status == "open" and counts_as(request, kinds)]
     return [request for request in candidates if request.kind in kinds] or candidates

@@ -113,6 +113,7 @@ class RunLabels:
 
         If both runs have a label, this run's value wins.
         """
+        # Joining a dict joins its keys, here the names of both runs' inherited labels, each once.
         names = _RESERVED.join({**passed_on, **self.inherited})
         return RunLabels({**passed_on, **self._stored, _INHERITED: names})
 

@@ -1,8 +1,12 @@
 """Reads and writes `RequestState.message`, the notes that people see beside a request.
 
-The message is one text, joined from up to three parts (see `Notice`), and `parse_notice` splits it again by its fixed
-wording. One part is a *veto*: because a person has rejected the request before, or may have, a timeout must not approve
-it. Earlier releases search for these sentences too, so none of them may change, and a veto must come first.
+The message is one text, ``VETO. PROBLEM. RESTORED``, in which each part is optional (see `Notice`). `Notice.text` joins
+the parts, and `parse_notice` splits them again by their fixed wording. Earlier releases search for these sentences too,
+so none of them may change, and a veto must come first.
+
+A *veto* says that a timeout must not approve the request, because a person has rejected it before, or may have. It has
+two forms: `PLAIN_VETO`, and the longer text of `veto_after_rejection`. `_store/decisions.py` reads and passes on
+vetoes.
 """
 
 from __future__ import annotations
@@ -17,7 +21,9 @@ _VETO: Final = "only a vote can approve"
 _RESTORED: Final = "This database is a restored backup"
 _UNUSED: Final = "the answer was not used, because the run no longer waited for it"
 _REJECTED: Final = "The last answer was rejected: "
+"""Introduces a problem: the engine could not use the last answer. This is not about a person who votes to reject."""
 _WARNING_AT_END: Final = re.compile(rf"(?:^|\. )({_RESTORED}: [a-z ]+ \S+)\Z")
+"""Matches the text of `restore_warning` at the end of a message: its fixed words, and then the time of the backup."""
 
 PLAIN_VETO: Final = f"{_VETO} this"
 """The veto of a request in a restored backup, which somebody may have rejected since the backup was made."""
@@ -54,7 +60,11 @@ class Notice(NamedTuple):
         return ". ".join(filter(None, (self.veto, problem, self.restored))) or None
 
     def shown(self, *, is_reopened: bool) -> str:
-        """Return the message for people, introduced by "Note:" or, if it was reopened, by why the answer failed."""
+        """Return the message as people see it.
+
+        If the request was reopened because of a problem, that is "The last answer was rejected: PROBLEM. Note: REST".
+        Otherwise it is "Note: TEXT".
+        """
         if not (is_reopened and self.problem):
             return f"Note: {self.text}"
         rest = self._replace(problem=None).text
@@ -70,6 +80,7 @@ def parse_notice(message: str | None) -> Notice:
     if warning := _WARNING_AT_END.search(rest):
         restored = warning[1]
         rest = rest[: warning.start()]
+    # The plain veto ends at its period. The longer veto ends at the marker that `Notice.text` puts before a problem.
     if rest.startswith(f"{PLAIN_VETO}. "):
         veto, _, rest = rest.partition(". ")
     elif rest.startswith(_VETO):

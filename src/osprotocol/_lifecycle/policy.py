@@ -36,7 +36,8 @@ class Policy(NamedTuple):
 
     Attributes:
         timeout_ms, on_timeout, timeout_clock: from its `Timeout`.
-        retry_attempts, delay_ms, backoff, max_delay_ms, jitter: from its `Retry`. The first attempt is not counted.
+        retry_attempts: how many attempts may follow the first, from its `Retry`.
+        delay_ms, backoff, max_delay_ms, jitter: also from its `Retry`; see `backoff_us`.
         cancel_reason, graceful, graceful_timeout_ms: from its `Cancel`.
         runs, starts, per_ms: its `Quota`.
         budget_usd, budget_tokens: from its `Budget`.
@@ -108,6 +109,7 @@ def policy_text(
     if limit is not None:
         policy = policy._replace(runs=limit.runs, starts=limit.starts, per_ms=limit.per_ms)
     if budget is not None:
+        # `PARTS` is the number of billionths in a dollar.
         usd = None if budget.usd is None else round(budget.usd * PARTS)
         policy = policy._replace(budget_usd=usd, budget_tokens=budget.tokens)
     return encode_policy(policy)
@@ -150,8 +152,9 @@ def with_timeout_of(text: str, other: str) -> str:
 def with_longer_timeout(text: str, declared: Timeout | None) -> str:
     """Return a stored policy with the timeout that the workflow now declares, if that allows the run more time.
 
-    No timeout counts as the longest. The wall clock counts more time than the active clock, so a run never changes to
-    it.
+    `decide` applies this when a worker first claims a retry or fork. A `declared` of None means no timeout, which
+    counts as the longest. The ``wall`` clock counts more time than the ``active`` clock (see `active_clock.py`), so a
+    run may change to the active clock, but never to the wall clock.
     """
     policy = parse_policy(text)
     if declared is None:
@@ -165,22 +168,23 @@ def with_longer_timeout(text: str, declared: Timeout | None) -> str:
 def backoff_us(
     retry_number: int, delay_ms: int, backoff: str, max_delay_ms: int | None, jitter: float, fraction: float
 ) -> int:
-    """Return the delay in microseconds before a retry. The first has `retry_number` 1.
+    """Return the delay in microseconds before a retry. The first retry has `retry_number` 1.
 
     `fraction` is a random number from 0 to 1, which scales the jitter. The other arguments are the fields of `Retry`.
+    The jitter is added after the cap, so the result may exceed `max_delay_ms`.
     """
     if backoff == "linear":
-        delay = retry_number * delay_ms
+        wait_ms = retry_number * delay_ms
     elif backoff == "exponential":
         # 2**62 ms is far over every cap; a larger shift would only build huge numbers.
-        delay = delay_ms * 2 ** min(retry_number - 1, 62)
+        wait_ms = delay_ms * 2 ** min(retry_number - 1, 62)
     else:
-        delay = delay_ms
+        wait_ms = delay_ms
     if max_delay_ms is not None:
-        delay = min(delay, max_delay_ms)
+        wait_ms = min(wait_ms, max_delay_ms)
     # Ten years is the longest duration that is allowed anywhere.
-    delay = min(delay, 10 * 365 * 86_400_000)
-    return int((delay + delay * jitter * fraction) * 1_000)
+    wait_ms = min(wait_ms, 10 * 365 * 86_400_000)
+    return int((wait_ms + wait_ms * jitter * fraction) * 1_000)
 
 
 def step_backoff_us(retry: Retry, retry_number: int, fraction: float) -> int:

@@ -1,8 +1,9 @@
 """Positions, which identify each operation of a run by its place in the order of the code's calls.
 
 A position is a dotted list of numbers that count from 1. ``3`` is the workflow's third operation. If that is a *group*
-(a gather, map, race or `ctx.host`), ``3.2.1`` is the first operation in its second branch. So the numbers alternate
-between operations and branches, and ``3.2`` is the prefix of a branch, not a position.
+(`ctx.gather`, `ctx.map`, `ctx.first`, `ctx.saga` or `ctx.host`), ``3.2.1`` is the first operation in its second branch.
+So the numbers alternate between operations and branches, and ``3.2`` is the *prefix* of a branch, not a position. The
+*top level*, the workflow's function itself, is the branch with the prefix ``""``.
 
 Replay and the planning of retries use these functions to work out which operations came before or after which.
 """
@@ -36,9 +37,9 @@ def numbers_of(position: str) -> tuple[int, ...]:
 
 
 def downstream_of(positions: Iterable[str], outcomes: Iterable[str]) -> list[str]:
-    """Return the `positions` that the code reached after it had seen the outcome at one of the `outcomes`.
+    """Return the `positions` that the code reached after it had seen one of the `outcomes`, which are positions too.
 
-    Code has seen an outcome if it is later in the same branch, or comes after the group that joined that branch. So
+    An operation has seen an outcome if it is later in the same branch, or comes after a group around that branch. So
     ``3.2.2`` and ``4`` have seen the outcome of ``3.2.1``, but ``3.1.5``, in a parallel branch, has not.
     """
     # The operation numbers are at the even indexes, and the numbers before each identify its branch. A group that
@@ -65,13 +66,16 @@ def failures_to_retry(positions: Iterable[str], failures: Iterable[str], causes:
     are repeated too, because the code may have seen them all before it raised. Without any causes, the code may have
     collected failures and then raised an error of its own, so every failure that ended a branch is repeated.
 
+    For example, ``2.1.1``, ``2.2.1`` and ``2.3.1`` have failed, and ``2.1.1`` is the cause. The third branch caught its
+    error and continued with ``2.3.2``. The result is ``2.1.1`` and ``2.2.1``.
+
     Args:
         positions: the positions of all recorded operations.
         failures: the positions of the operations that failed.
         causes: the failures that led to the error that ended the attempt.
     """
     reached = last_operation_by_branch(positions)
-    # A position with a dot is inside a group.
+    # A failure has ended a branch if it is inside a group (its position has a dot) and is the last operation there.
     branch_failures = [failure for failure in failures if "." in failure and _is_last(reached, failure)]
     if not causes:
         return branch_failures
@@ -79,7 +83,8 @@ def failures_to_retry(positions: Iterable[str], failures: Iterable[str], causes:
     sibling_failures = [
         failure for failure in branch_failures if failure not in causes and outermost(failure) in groups
     ]
-    # If the code continued after a failure and failed again later, only the later failure ended its branch.
+    # If the code continued after a failure in a nested group (``2.2.1.1.1``) and failed again later (``2.2.2``), only
+    # the later failure ended the outer branch.
     last_failure_by_branch = last_operation_by_branch((*causes, *sibling_failures))
     last_failures = [
         failure for failure in sibling_failures if _is_last(last_failure_by_branch, failure, in_outer_branches_too=True)
@@ -123,9 +128,10 @@ def last_operation_by_branch(positions: Iterable[str]) -> dict[str, int]:
 
 
 def is_past(reached: dict[str, int], position: str) -> bool:
-    """Return whether the code had got to `position` or beyond, according to `last_operation_by_branch`.
+    """Return whether the code had got to `position` or beyond. `reached` comes from `last_operation_by_branch`.
 
-    It had if the position's branch has an operation there or later, or if there is one after a group around it.
+    It had if the position's branch has an operation there or later, or if an operation follows a group around the
+    position. With ``{"": 3, "3.2": 4}``, that is true of ``3.2.4`` and ``2.1.9``, but not of ``3.2.5`` or ``3.1.1``.
     """
     branch, _, number = position.rpartition(".")
     min_number = int(number)
@@ -155,7 +161,7 @@ def groups_around(position: str) -> Iterator[str]:
 
 
 def are_concurrent(position: str, other: str) -> bool:
-    """Return whether two operations are in different branches of the same gather, map or race.
+    """Return whether two operations are in different branches of the same group.
 
     The branches of a `ctx.host` do not count, because the order of hosted operations is not known.
     """

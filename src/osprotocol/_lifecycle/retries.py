@@ -1,14 +1,16 @@
 """The failed try that a run shows to users while it retries, and the command that skips the retry delay.
 
-The column `RunState.retrying` is a JSON list, whose order is fixed because other releases read it::
+The failure is that of a step's try, or of a whole attempt (then ``step`` is None). It is stored in the column
+`RunState.retrying`, a JSON list whose order is fixed because other releases read it::
 
     [epoch, since, at, until, step, data]
 
 ``since`` is the time of the first failure since the run's last progress. The last four are the fields of the latest
 `FailedTry` (`commands.py`). Replay does not read the column.
 
-Workers up to 0.2.0 neither write nor clear the column, so it could go stale under them. It is therefore valid only
-while ``epoch`` equals the run's epoch, and each claim by a newer worker renews it with `retrying_after_claim`.
+Old releases only: workers up to 0.2.0 neither write nor clear the column, so it could go stale under them. It is
+therefore valid only while ``epoch`` equals the run's epoch, and each claim by a newer worker renews it with
+`retrying_after_claim`.
 """
 
 from __future__ import annotations
@@ -34,6 +36,7 @@ class FailureSeries(NamedTuple):
 
 def current_retry_of(state: RunState) -> FailureSeries | None:
     """Return since when a run has been retrying, and its last failed try; None if the run is not retrying."""
+    # A missing or damaged column becomes the empty list, which does not match.
     match decode_or(state.retrying, list, []):
         # `state.epoch` is a value pattern, so a column with another epoch does not match.
         case [state.epoch, int(since), int(at), int(until), step, dict(data)] if not state.is_final:
@@ -49,15 +52,19 @@ def set_failed_try(state: RunState, failed: FailedTry) -> None:
 
 
 def update_step_retries(state: RunState, retrying: Sequence[FailedTry], entries: Sequence[Entry] = ()) -> None:
-    """Update the run's failed try from what an attempt reports with its records, or when it parks.
+    """Update the column `RunState.retrying` from what an attempt reports with its records, or when it parks.
 
-    Only progress ends a series of failures. So the column stays if `entries` has a failed step, or if the failure was
-    of a whole attempt and the new `entries` have no completed step.
+    Only progress ends a series of failures. The first case that applies decides:
+
+    - A step is retrying: its failure is stored.
+    - `entries` has a failed step: the column stays.
+    - The stored failure is of a whole attempt, and there are `entries` but none is a completed step: the column stays.
+    - Otherwise, the column is cleared.
 
     Args:
         state: the run, which is changed in place.
         retrying: the failures of the steps that are retrying, of which the last is stored; empty if no step is.
-        entries: the records that are being added.
+        entries: the records that are being added; empty when the run parks.
     """
     if retrying:
         set_failed_try(state, retrying[-1])
@@ -93,7 +100,7 @@ def retry_now(transition: Transition, command: RetryNow) -> None:
         raise transition.rejection("skip the retry delay")
     if state.pause_at is not None:
         raise transition.rejection("skip the retry delay", "it is paused; resume it first")
-    # Before the first attempt, `retry_at` is a wait under a rate limit.
+    # Before the first attempt (`attempt` is 0), `retry_at` is a wait under a rate limit, which is not skipped.
     awaits_next_attempt = state.attempt and state.retry_at
     if series is None and not awaits_next_attempt:
         raise transition.rejection("skip the retry delay", "it is not retrying")

@@ -62,8 +62,7 @@ _DEFAULT_TEXT = "{}"
 _REASSIGNED = "\n"
 """Appended to the stored `StoredDelegation.by` to mark a reassignment. Nobody can act under such a name.
 
-A separate field is not possible: workers of late 0.1 (62416b8) reject further fields, but ignore this character when
-they compare names.
+This is for the workers of release 0.1, which reject a separate field but ignore this character when they compare names.
 """
 
 

@@ -4,6 +4,8 @@ A saga is a block whose code registers *undos*, steps that are run in reverse or
 not complete. A block is a group with two branches. If it is at position ``3``, its body has ``3.1.1``, ``3.1.2`` and so
 on, and its rollback ``3.2.1`` and so on. A retry that begins the block again uses the branches 3 and 4, and so gets new
 idempotency keys, requests and random values.
+
+`_runtime/operations/sagas/` executes the blocks. Below, a name such as ``branch`` is a field of the event's data.
 """
 
 from __future__ import annotations
@@ -40,8 +42,11 @@ THREAD_ENDED: Final = "saga.thread-ended"
 Cause: TypeAlias = Literal["error", "stop", "cancel", "timeout", "cut-off"]
 """Why a block rolls back.
 
-In this order: it raised, its branch was stopped, the run was cancelled, the run has timed out, or the run is out of
-time for its cleanup.
+- ``error``: its body raised.
+- ``stop``: the branch around it was stopped.
+- ``cancel``: the run was cancelled.
+- ``timeout``: the run has timed out.
+- ``cut-off``: the run is out of time for its cleanup.
 """
 HALTING_CAUSES: Final = ("timeout", "cut-off")
 """The causes after which the code never leaves its block, so that only the undos run."""

@@ -1,7 +1,8 @@
 """Checks the keyword ``format`` in the schema of a Python type, with pydantic's own parsers.
 
 A date or a UUID that pydantic would not read is thus rejected when it is submitted, and not later by the worker.
-`schema.py` copies ``format`` to the custom keyword `TYPE_FORMAT`, which `TypeFormat` implements.
+`schema.py` copies each ``format`` that is in `FORMATS` to the custom keyword `TYPE_FORMAT`, which `TypeFormat`
+implements.
 """
 
 from __future__ import annotations

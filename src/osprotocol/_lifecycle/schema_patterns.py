@@ -16,7 +16,7 @@ from pydantic_core import SchemaError, SchemaValidator, core_schema
 LINEAR_PATTERN: Final = "x-linearPattern"
 BACKTRACKING_PATTERN: Final = "x-backtrackingPattern"
 DECIMAL_PATTERN: Final = r"^[\s\d_+.eE-]+$|(?i:nan|inf)"
-"""Matches every text that is a valid `Decimal`, and some others."""
+"""The pattern that `schema.py` gives to a `Decimal`. It matches every text that is a valid one, and some others."""
 _MAX_BACKTRACKING_STEPS: Final = 10_000
 _MAX_BACKTRACKING_CHARACTERS: Final = 1_000
 
@@ -50,10 +50,15 @@ def keyword_for(pattern: str) -> str | None:
 
 @lru_cache(maxsize=256)
 def _compile(pattern: str) -> tuple[str, Callable[[str], bool]]:
-    """Return the custom keyword for a regular expression, and a function that tests a string against it."""
+    """Return the custom keyword for a regular expression, and a function that tests a string against it.
+
+    Raises:
+        ValueError: the expression is invalid even with backtracking.
+    """
     try:
         return LINEAR_PATTERN, SchemaValidator(core_schema.str_schema(pattern=pattern)).isinstance_python
     except SchemaError:
+        # Pydantic's linear engine has rejected the pattern, so it needs backtracking or is invalid.
         import jsonschema_rs
 
         options = jsonschema_rs.FancyRegexOptions(backtrack_limit=_MAX_BACKTRACKING_STEPS)

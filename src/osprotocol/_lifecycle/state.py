@@ -2,6 +2,10 @@
 
 Each field of `RunState` and `RequestState` is the column of that name in the tables ``runs`` and ``requests``, so
 renaming or adding one needs a migration. Instants are microseconds since 1970 UTC, and structured values are JSON text.
+
+A plain *key* is the number of a row. An *idempotency key* is a text that identifies a repeated start or step. A run has
+two kinds of queue: that of its concurrency or rate limit (`line`), and that of the workers that may claim it (`queue`).
+The *source* of a retry or fork is the run from which it was made.
 """
 
 from __future__ import annotations
@@ -43,9 +47,9 @@ class RequestState(NamedTuple):
         topic: the name and key of the message for which the code waits; None if people are asked.
         channels: a JSON list of the further channels, such as ``mcp``, through which votes are accepted.
         rules: JSON of the exclusions, delegations and escalation; see `rules.py`.
-        at_sign: what an approver such as ``@ann`` is: a ``group``; a ``person``, in requests of release 0.1,
-            which had no groups; or ``either``, in later requests of that release's runs, whose code may or may not have
-            been updated.
+        at_sign: what an approver such as ``@ann`` is, normally a ``group``. Old releases only: a ``person`` in requests
+            of release 0.1, which had no groups; ``either`` in later requests of that release's runs, whose code may or
+            may not have been updated.
         is_from_interrupt: whether a graph's ``interrupt()`` asks. It is None if a release up to 0.4.0 wrote the row.
     """
 
@@ -124,7 +128,8 @@ class RunState:
         open_requests: how many of its requests are open.
         policy: JSON of its options and of what it has spent; see `policy.py`.
         labels: the text of its `RunLabels`, which include its title.
-        origin: for a retry or fork, JSON that names the run from which it was made.
+        origin: for a retry or fork, JSON that names its source; `_engine/runs/retry_fork.py` writes it. Its fields
+            ``keys``, ``chapter`` and ``steps`` give `key_root_id`, `chapter_seed` and `step_key_prefix`.
         successor: the id of its latest retry or fork; "" if that run was deleted.
         seed: what its random values derive from: its id, or the seed of the run from which it was made.
         error: JSON of why it failed, or of why its cleanup did not finish.
@@ -132,10 +137,12 @@ class RunState:
         line: the name of the queue of its limit. It begins once it has a slot there, and keeps the slot until it ends.
         placed_at: when it got its slot; once it has begun, when it began. A rate limit counts it from then.
         head_start: it is queued as if it had waited this many microseconds longer.
-        chapter: the number of the event with which its current chapter began. Replay reads from there on.
+        chapter: the number of the event with which its current chapter began, and not a count of chapters. Replay reads
+            from there on.
         limit_source: `OWN_LIMIT`, or a digest of the code that chose its `line`. It is None without a limit, and in
             runs that an earlier release stored.
-        when_full: ``cancel`` or ``replace`` for a start in the caller's transaction, where it applies after the commit.
+        when_full: what to do if its limit is full, ``cancel`` or ``replace``. It is stored only for a start in the
+            application's transaction, because it then applies after the commit.
         trace_context: the parent of its spans, or the cause of a trace that has not begun; see `_tracing.contexts`.
         format: the format that a worker must know to execute it; see `formats.py`. It only grows.
         abandoned_step: the step whose abandoned thread keeps the run's slot under a limit.
@@ -250,13 +257,13 @@ class RunState:
 
     @property
     def is_parked(self) -> bool:
-        """Whether the run has begun and waits for something, in no worker and not for a retry."""
+        """Whether the run has begun and waits outside any worker, for something other than its next attempt."""
         has_nothing_to_do = self.attempt > 0 and not self.wake
         return has_nothing_to_do and self.owner is None and self.retry_at is None and self.ended_at is None
 
     @property
     def is_from_first_release(self) -> bool:
-        """Whether release 0.1 started this run, or the run of which it is a retry or fork."""
+        """Old releases only: whether release 0.1 started this run, or the run of which it is a retry or fork."""
         return len(self.input_digest) == _BARE_DIGEST_CHARACTERS
 
     @property
@@ -266,6 +273,7 @@ class RunState:
         The column `due_at` omits those two timers, because older workers would clear it.
         """
         if self.ended_at is not None:
+            # The only timer of a final run is its deletion, and without `keep_us` there is none.
             if not self.keep_us:
                 return self.keep_us
             kept_until = self.ended_at + self.keep_us
@@ -312,7 +320,11 @@ class RunState:
 
     @property
     def step_key_prefix(self) -> str:
-        """The prefix of the idempotency keys of the run's steps, which have the form ``PREFIX:POSITION``."""
+        """The prefix of the idempotency keys of the run's steps, which have the form ``PREFIX:POSITION``.
+
+        It is `key_root_id` in the first chapter, and `chapter_seed` in a chapter that this run has begun. In a later
+        chapter that was copied from the source, it is the prefix in `origin`, or else the run's id.
+        """
         if self.chapter == _COPIED_CHAPTER_EVENT and self.origin is not None:
             return str(decode(self.origin).get("steps", self.id))
         return self.chapter_seed or self.key_root_id
@@ -400,8 +412,10 @@ passes."""
 _BARE_DIGEST_CHARACTERS = 64
 """The length of an input digest of release 0.1. Later releases put a prefix before the SHA-256."""
 _COPIED_CHAPTER_EVENT = 2
-"""The `RunState.chapter` of a retry or fork that begins in a later chapter: its second event is the copied start of
-that chapter."""
+"""The `RunState.chapter` of a retry or fork whose source was past its first chapter.
+
+The start of the source's chapter is copied as the new run's second event.
+"""
 
 
 def column_getter(columns: Sequence[str]) -> Callable[[RunState], tuple[Any, ...]]:

@@ -1,6 +1,7 @@
 """The records and events of steps that have a concurrency or rate limit.
 
-Each try of such a step needs a slot, and waits in a queue until it gets one. There is one queue for each limit and key.
+Each try of such a step needs a slot, and waits in a queue until it gets one. A limit may have a *limit key*, such as a
+customer's id, and then has one queue for each value of it. (Other keys here are those of database rows.)
 `_engine/runs/step_queue.py` manages the queues; this module has the records that it shares with the runtime, and the
 handlers that journal a wait and its end.
 """
@@ -20,7 +21,7 @@ STEP_QUEUED: Final = "step.queued"
 STEP_WOKEN: Final = "step.woken"
 Reason = Literal["concurrency", "rate", "pause"]
 DIGEST_CHARACTERS: Final = 20
-"""The length of a key's digest in the name of a queue."""
+"""The length of a limit key's digest in the name of a queue."""
 
 
 class LimitedCall(NamedTuple):
@@ -53,7 +54,8 @@ class StepSlot(NamedTuple):
     Attributes:
         run: the key of the run.
         epoch: the epoch of the claim under which the try executes.
-        number: a counter of the worker. A thread may outlast its try and the next, so one call can hold several slots.
+        number: counts the slots that the worker takes. One call can hold several slots at once, because the thread of
+            an earlier try may still be running.
     """
 
     run: int
@@ -70,7 +72,7 @@ class StepSlot(NamedTuple):
 class DeclaredLimit(NamedTuple):
     """The limit that a worker's code declares for a step. A deploy may change it while tries are waiting.
 
-    `has_key` says whether the limit has a ``key``, and so a separate queue for each value of that key.
+    `has_key` says whether the limit has a limit key.
     """
 
     step: str
@@ -80,7 +82,10 @@ class DeclaredLimit(NamedTuple):
 
 
 def step_queue_name(limit: str, key: str | None) -> str:
-    """Return the name of the queue for a limit and key. The key may be a secret, so the name has only its digest."""
+    """Return the name of the queue for a limit and the value of its limit key, which is None if it has none.
+
+    The value may be a secret, so the name has only its digest. The name is stored, so its form must not change.
+    """
     key_digest = None if key is None else digest(key.encode(errors="surrogatepass"))[:DIGEST_CHARACTERS]
     return encode(["step", limit, key_digest])
 
@@ -89,6 +94,7 @@ def reason_to_wait(quota: Quota, taken: int, *, is_paused: bool) -> Reason:
     """Return why tries have to wait for a limit, given that `taken` of its slots are in use or reserved."""
     if is_paused:
         return "pause"
+    # `quota.runs` is how many tries may execute at once, and `quota.starts` is the rate. None means no such limit.
     is_full = quota.runs is not None and taken >= quota.runs
     return "concurrency" if is_full or quota.starts is None else "rate"
 
@@ -106,4 +112,5 @@ def queue_step(transition: Transition, command: QueueStep) -> None:
 def wake_step(transition: Transition, command: WakeStep) -> None:
     """Wake the run, so that its step asks for a slot again."""
     if not transition.state.is_final:
+        # The event has no data (None). `emit` returns its number, which `wake` stores as the cause of the wakeup.
         transition.wake(transition.emit(STEP_WOKEN, None, command.position, command.step))

@@ -1,7 +1,8 @@
 """Decides which journal format a stored value requires, so that no older worker reads it as something else.
 
 A value's type metadata says what its JSON cannot, such as which member of a union it is. Older releases ignore parts of
-that metadata, and would then load a different value. `formats.py` explains how a format keeps their workers away.
+that metadata, and would then load a different value. `formats.py` explains how a format keeps their workers away:
+`STABLE_REPLAY` excludes the releases up to 0.2.0, and `SAFE_RECOVERY` also 0.3.0.
 """
 
 from __future__ import annotations
@@ -27,8 +28,9 @@ def format_of(data: str | bytes, schema: str | None = None) -> int:
     with suppress(ValueError, TypeError, AttributeError):  # Damaged metadata is reported by whoever loads the value.
         notes = notes_in(data)
         provenance = Provenance(*notes.pop(PROVENANCE, ()))
-        # The provenance names the value's classes. Without it, a reader would choose another member of a union
-        # (`is_needed`), or might do so because the receiver's union has members that look alike.
+        # The provenance names the value's classes (`layout`). Workers before `SAFE_RECOVERY` ignore it. They would
+        # choose another member of a union (`is_needed`), or might because the receiver's union has members that look
+        # alike.
         if provenance.is_needed or (provenance.layout and schema and _has_lookalikes(schema)):
             return SAFE_RECOVERY
         if notes and is_too_new_for_0_3(notes):
@@ -48,6 +50,7 @@ def _has_lookalikes(schema: str) -> bool:
     root = decode(schema)
     definition_by_ref = {f"#/$defs/{name}": definition for name, definition in root.get("$defs", {}).items()}
     for union in _values_under("anyOf", root):
+        # A class appears in a union as a ``$ref`` to its definition.
         members = [definition_by_ref.get(ref, {}) for ref in dict.fromkeys(_values_under("$ref", union))]
         for first, later in combinations(members, 2):
             if _accepts_json_of(first, later):

@@ -1,7 +1,8 @@
 """A clock that follows the time of the PostgreSQL server, so that all machines agree on what is due.
 
 Querying the server for every reading would be too slow. Instead, each heartbeat reads the server's time and corrects an
-offset from the local clock. All times are in microseconds.
+offset from the local clock (`changes/heartbeat.py`). A correction may move the clock backward. All times are in
+microseconds.
 """
 
 from __future__ import annotations
@@ -25,9 +26,9 @@ class ServerClock(SystemClock):
     def correct(self, sent_at: int, server_time: int, received_at: int) -> None:
         """Adjust the offset as little as possible, so that it agrees with a reading of the server's clock.
 
-        The server read its clock at an unknown moment of the round trip, so the true offset lies between ``server_time
-        - received_at`` and ``server_time - sent_at``. An offset in that range is left alone, which keeps network jitter
-        from moving the clock.
+        The server read its clock at an unknown moment of the round trip, so the true offset lies between
+        ``server_time - received_at`` and ``server_time - sent_at``. An offset in that range is left alone, which keeps
+        network jitter from moving the clock.
 
         Args:
             sent_at: the value of `local_now` before the query was sent.

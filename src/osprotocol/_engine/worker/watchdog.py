@@ -1,8 +1,13 @@
 """`Watchdog`, which reports the user's code when it blocks the event loop.
 
-A blocking call in an async step, a callback or a workflow stalls every run of the worker. The blocked loop cannot
+A blocking call in an async step, a callback or a workflow *stalls* every run of the worker. The blocked loop cannot
 report that itself, so a thread checks at an interval of `BLOCKED_LOOP_MS` whether the same code has been executing for
-that long. It only logs a warning, once for each stall.
+that long. It only logs a warning, once for each stall. `Backend.start_monitoring` starts and stops the watchdog.
+
+The event loop notes what it is executing, and since when, in two places that this thread reads without a lock:
+
+- `callback_by_thread` has the user's callback; `callbacks.py` sets it.
+- `worker.stall` has the branch, or None while no branch is executing; `_runtime/core/driver.py` sets it.
 """
 
 from __future__ import annotations
@@ -50,28 +55,30 @@ class Watchdog:
         # Any stall that is long enough to report would include the debugger's stop.
         if monotonic_s() - self._debugged_until_s < limit_s:
             return
-        call = callback_by_thread.get(self._loop_thread)
-        if call is None:
+        callback = callback_by_thread.get(self._loop_thread)
+        if callback is None:
             self._check_branch(limit_s)
         else:
-            self._check_callback(call, limit_s)
+            self._check_callback(callback, limit_s)
 
-    def _check_callback(self, call: CallbackCall, limit_s: float) -> None:
+    def _check_callback(self, callback: CallbackCall, limit_s: float) -> None:
         """Warn if a callback has been executing on the event loop for at least `limit_s`."""
-        if call.since_s != self._reported_since_s and monotonic_s() - call.since_s >= limit_s:
-            self._reported_since_s = call.since_s
-            name = getattr(call.function, "__qualname__", type(call.function).__name__)
+        if callback.since_s != self._reported_since_s and monotonic_s() - callback.since_s >= limit_s:
+            self._reported_since_s = callback.since_s
+            name = getattr(callback.function, "__qualname__", type(callback.function).__name__)
             message = (
-                f"callback {call.option} ({name}) has blocked the event loop for over {limit_s:g} s at "
+                f"callback {callback.option} ({name}) has blocked the event loop for over {limit_s:g} s at "
                 f"{self._loop_location()}; move the blocking code to a task, and start that with delay()"
             )
-            _log.warning("run %s: %s", call.run_id, message, extra={"run_id": call.run_id})
+            _log.warning("run %s: %s", callback.run_id, message, extra={"run_id": callback.run_id})
 
     def _check_branch(self, limit_s: float) -> None:
         """Warn if a branch of a run, in workflow code or an async step, has not yielded for at least `limit_s`."""
         # The event loop may move on at any time, so the branch and its step are read once, together.
         stall = self._worker.stall
         branch, since_s = stall.branch, stall.since
+        # `step` is None in the workflow's own code. Otherwise it is a `StepRef`, a pair that begins with the step's
+        # name.
         step = None if branch is None else branch.step
         if branch is None or since_s == self._reported_since_s or monotonic_s() - since_s < limit_s:
             return
@@ -89,6 +96,7 @@ class Watchdog:
         )
         log_fields = {"run_id": attempt.claim.id, "workflow": attempt.claim.workflow.name, "step": step_name}
         _log.warning("run %s: %s", attempt.claim.id, message, extra=log_fields)
+        # The warning also goes to the run's own log.
         attempt.claim.log("warning", message, step)
 
     def _loop_location(self) -> str:

@@ -1,4 +1,4 @@
-"""Recognizes the interrupts of releases 0.2.0 to 0.4.0, whose rows lack `is_from_interrupt`.
+"""Old releases only: recognizes the interrupts of 0.2.0 to 0.4.0, whose rows lack `is_from_interrupt`.
 
 Those releases opened the request of a graph's ``interrupt()`` directly inside ``ctx.host(key="interrupt ROUND")``, and
 the branch number of such a call is a digest of its key. Nothing else distinguishes these requests from a user's input,
@@ -14,14 +14,17 @@ from hashlib import sha256
 from osprotocol._lifecycle.positions import HOSTED, group_of, host_of
 
 _MAX_INTERRUPTS = 5_000
-"""If an interrupt's round times its number within that round is greater, it is not recognized, and stays a plain
-input."""
+"""The bound on the calls that are computed: ROUND times the number of the call among those with the same key.
+
+An interrupt beyond it is not recognized, and stays a plain input.
+"""
 
 
 def is_position_of_interrupt(position: str | None) -> bool:
     """Return whether a request at this position was opened for an ``interrupt()``."""
     host = group_of(position or "")
-    # The position of that `ctx.host` ends in BRANCH.OPERATION, and is itself inside a `ctx.host`.
+    # `host` is the position of the `ctx.host` around the request. It ends in BRANCH.OPERATION, and is itself inside an
+    # outer `ctx.host`, which `host_of` finds.
     return bool(host_of(host)) and int(host.split(".")[-2]) in _branches()
 
 

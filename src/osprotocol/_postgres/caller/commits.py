@@ -27,7 +27,8 @@ _IDLE_S: Final = 2.0
 class CallerCommitWatcher:
     """Polls the open transactions that have started runs, and sends a notification for each that commits.
 
-    The thread starts on demand and ends when it is idle. This process receives the notifications like any other.
+    `store_start` in `transaction.py` calls `add` for each run, and `PostgresStore` calls `close`. The thread starts on
+    demand and ends when it is idle. This process receives the notifications like any other.
 
     Args:
         connect: opens a connection for the thread.
@@ -78,6 +79,8 @@ class CallerCommitWatcher:
             # The flag is read first, so that a whole poll follows `close`.
             is_last = self._closing
             try:
+                # Poll on a borrowed connection if possible. Once the thread has had to open its own, it keeps using
+                # that.
                 if connection is None and self._borrow(self._notify_committed):
                     continue
                 if connection is None or connection.is_lost:
@@ -87,6 +90,7 @@ class CallerCommitWatcher:
             except Exception as error:  # noqa: BLE001 - the workers' scan finds these runs
                 self._errors.report("cannot notify the workers of runs that a transaction has started", error)
                 with self._condition:
+                    # Give up on these runs, which the workers' periodic scan finds.
                     self._runs_by_transaction.clear()
                     self._condition.wait_for(lambda: self._closing, _IDLE_S)
         if connection is not None:
@@ -123,9 +127,11 @@ class CallerCommitWatcher:
                 for run in self._runs_by_transaction.pop(transaction_id)
             }
         payload = NotifyPayload()
-        # A run that was rolled back, perhaps only to a savepoint, has no events and so is left out.
+        # ``latest_events`` has a row for each run that exists. A run that was rolled back, perhaps only to a savepoint,
+        # has none and so is left out.
         if ended_transactions:
             for key, _ in connection.rows("latest_events", (bigint_array(list(run_by_key)),)):
+                # The run is new, so all its events, from number 1, are news to the workers.
                 payload.add_changed_run(run_by_key[key], first_event=1)
         if payload.first_event_by_run:
             # The query ``ring`` sends the notifications.

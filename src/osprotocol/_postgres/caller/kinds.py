@@ -3,6 +3,9 @@
 The application may use psycopg, SQLAlchemy or Django, each of which is optional. So this module imports none of them,
 and recognizes a connection by its class. Test clients use it too, so that they reject the same connections as the
 PostgreSQL store.
+
+The blocking client runs each call as a task on a shared event loop, while the application's thread waits. In such a
+task, `waiting_caller` returns a handle on that thread. Under the async client, it returns None.
 """
 
 from __future__ import annotations

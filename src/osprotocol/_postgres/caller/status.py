@@ -4,6 +4,9 @@ Test clients need this for starts with ``connection=``: their runs are in anothe
 application commits. Not every driver has a hook for its commit. So the id of the transaction is read on the
 application's connection, and its status is queried on a second connection. An id is only meaningful together with the
 server's start time, which distinguishes that server from others and from itself after a restart.
+
+`testing/_caller_transactions.py` calls `read_transaction_ids`, passes the result to
+`CallerServer.transaction_from_ids`, and then polls `ServerTransaction.status`.
 """
 
 from __future__ import annotations
@@ -29,12 +32,14 @@ def read_transaction_ids(connection: Any) -> Any:
     The text has the server's start time, the id of the top-level transaction, and the id of its innermost
     subtransaction. For an async connection, an awaitable of the text is returned.
     """
+    # The query also writes: it creates and removes a large object, which gives the subtransaction an id.
     return execute_on(connection, _SQL["position"], {})
 
 
 def parameters_of(driver_connection: Any) -> dict[str, Any]:
     """Return the parameters for a second connection to the database of a psycopg or psycopg2 connection."""
     info = driver_connection.info
+    # psycopg2 has no `get_parameters`.
     explicit_parameters = info.get_parameters() if hasattr(info, "get_parameters") else {}
     return explicit_parameters | {name: getattr(info, name) for name in ("host", "port", "dbname", "user", "password")}
 
@@ -51,6 +56,7 @@ class CallerServer:
         self._lock = threading.Lock()
         self._connection: psycopg.Connection | None = None
         self._in_progress: set[int] = set()
+        """The ids of the transactions that were in progress when they were last queried."""
 
     def transaction_from_ids(self, ids: str | bytes) -> ServerTransaction:
         """Return a handle on the transaction that `ids`, a result of `read_transaction_ids`, identifies.
@@ -112,7 +118,9 @@ class CallerServer:
 
 
 class ServerTransaction:
-    """The application's transaction, from its newest savepoint on. A rollback to that savepoint aborts it too.
+    """The subtransaction in which the application has started a run; without a savepoint, its whole transaction.
+
+    The status is also ``aborted`` if the application only rolls back to the savepoint.
 
     Attributes:
         identity: equal for all subtransactions of one top-level transaction.

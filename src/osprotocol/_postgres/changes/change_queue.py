@@ -2,7 +2,7 @@
 
 The listener's thread reads the changes from the database, adds them here and calls `ChangeQueue.notify`. That makes a
 file descriptor readable, which the event loop watches. The queue thereby implements `WriteWatcher`, the interface
-through which the engine also watches an SQLite file.
+through which the engine also watches an SQLite file. `follower.py` adds the changes, and `PostgresStore` takes them.
 """
 
 from __future__ import annotations
@@ -27,7 +27,10 @@ class ChangeQueue(Wakeup):
         self.is_notified = False
 
     def add(self, key: int, change: Change) -> None:
-        """Merge a change into the queued change of the same run. It must be newer than all that were added before."""
+        """Queue a change of the run with this key: its state replaces a queued state, and its events are appended.
+
+        The change must be newer than all that were added for the run before.
+        """
         queued = self._changes.get(key)
         events = change.events if queued is None else [*queued.events, *change.events]
         self._changes[key] = Change(change.state, events)

@@ -1,9 +1,12 @@
 """Discovers the reads and locks of a batch's operations in advance, so that they can share round trips.
 
-Operations read as they go, so a batch of a hundred could take hundreds of round trips. `PostgresTransaction` therefore
-first runs them against a `DryRun`, where each stops at the first read that is not cached. It fetches all those reads
-together and repeats. A read is described by a `Need`, which is the name of a query with its arguments. Nothing that a
-dry run does is kept, so if it takes another path than the real execution, that only costs time.
+An *operation* here is a function that takes a `Transaction`, and a *batch* is the operations of one commit. They read
+as they go, so a batch of a hundred could take hundreds of round trips. `PostgresTransaction._read_ahead`
+(`transaction.py`) therefore first passes each to `DryRun.outcome_of`, where it stops at the first read that is not
+cached. It then takes the `locks`, fetches all `needs` together, and repeats with a new `DryRun`. A `Need` describes a
+read: the name of a query with its arguments.
+
+Nothing that a dry run does is stored, so if it takes another path than the real execution, that only costs time.
 """
 
 from __future__ import annotations
@@ -35,7 +38,7 @@ class DryRun(Transaction):
     """A transaction that records reads and locks, and sends nothing to the server.
 
     It stops an operation by raising `Unfetched`: with the missing reads as arguments, or without any if the operation
-    is blocked.
+    is blocked. The methods without a docstring override those of `Transaction`, which describes them.
 
     Args:
         states: the states of the runs that the real transaction has in memory.
@@ -62,6 +65,8 @@ class DryRun(Transaction):
     def outcome_of(self, work: Callable[[Transaction], object]) -> DryRunOutcome:
         """Call `work` with this transaction, and return how far it got. Later calls see its changes if it returned."""
         try:
+            # An operation's changes are *staged* in memory. `drop_staged` undoes them, and `keep_staged` keeps the
+            # rest.
             work(self)
         except Unfetched as unfetched:
             self.drop_staged()
@@ -86,6 +91,7 @@ class DryRun(Transaction):
     def iter_rows(self, query: str, *arguments: object) -> Iterator[tuple[Any, ...]]:
         """Record a read and return its cached rows. Stop the operation if they are missing or would be stale."""
         need = query, arguments
+        # Blocked: the query writes or locks, or an earlier write of this dry run would change its rows.
         if not only_reads(query) or self._writes.affects(need):
             raise Unfetched()
         self.needs.append(need)
@@ -97,6 +103,7 @@ class DryRun(Transaction):
         self.needs.append((query, arguments))
 
     def prefetch(self, query: str, arguments: Iterable[tuple[object, ...]]) -> list[tuple[Any, ...]]:
+        """Record the query for each set of arguments, and return the rows if all are cached. Otherwise, stop."""
         return [
             row
             for rows in self.for_each(lambda _, query_arguments: self.rows(query, *query_arguments), list(arguments))
@@ -126,5 +133,6 @@ class DryRun(Transaction):
         """Stop the operation as blocked. This stands in for every method that needs the server."""
         raise Unfetched()
 
+    # The placeholder keys of all tables come from one counter.
     next_request_key = next_message_key = next_run_key
     try_execute_many = leave_tombstone = write = _stop

@@ -2,7 +2,7 @@
 
 Statements that handle many rows take one array for each column. psycopg can encode lists too, but takes much longer. A
 binary array is a header followed by its elements, each of which is a 32-bit length and that many bytes; the length -1
-means NULL.
+means NULL. A *cell* is such an encoded element. `connection.py` registers the two dumpers with psycopg.
 """
 
 from __future__ import annotations
@@ -44,6 +44,7 @@ def bigint_array(column: Sequence[int | None]) -> BigintArray:
     distinct = set(column)
     # If all values differ, as keys and checksums do, encoding them directly is faster than a lookup table.
     if len(distinct) == len(column) and None not in distinct:
+        # The header says: one dimension, may have nulls, indexes from 1.
         return BigintArray(_HEADER.pack(1, 1, _BIGINT_OID, len(column), 1) + b"".join(map(pack, repeat(8), column)))
     cell_by_value = {value: _NULL if value is None else pack(8, value) for value in distinct}
     return BigintArray(_array(_BIGINT_OID, column, cell_by_value))
@@ -66,6 +67,7 @@ def _array(element_oid: int, column: Sequence[Any], cell_by_value: dict[Any, byt
 
     Most columns of a commit have few distinct values, so each value is encoded only once.
     """
+    # The header says: one dimension, may have nulls, indexes from 1.
     header = _HEADER.pack(1, 1, element_oid, len(column), 1)
     if len(cell_by_value) == 1:
         return header + cell_by_value[column[0]] * len(column)
