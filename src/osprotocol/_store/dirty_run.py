@@ -1,7 +1,8 @@
 """`DirtyRun`: the pending changes of one run in a transaction.
 
 A transaction may decide several commands for the same run. It collects their results here, and writes the run's row at
-most once.
+most once. `Transaction._stage` (`transaction.py`) creates and updates this record, and `drop_staged` restores it when
+an operation is rejected, so a new attribute that changes needs a place in both.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ class DirtyRun:
         state: the run's state after the latest change.
         before: the state before the transaction's first change; None if the transaction has created the run.
         events: the events that the transaction appends to the run's journal.
-        is_new: the run's row must be inserted.
+        is_new: the run's journal begins in this transaction, so its row must be inserted. Then `before` is None.
         has_changed_row: the run's row has changed. False if only events were appended, as for most records of steps.
     """
 

@@ -1,7 +1,7 @@
 """`WorkerStatusCheck`: a flag that saves a worker one query before most claims.
 
 Before a worker claims a run, it must know which queues and workflows are paused, and that its own status is still
-``alive``: it has been neither *evicted* (removed by force) nor *reaped* (declared dead). Both rarely change, so
+``alive``: it has been neither *reaped* (declared dead) nor *evicted* (reaped by an operator). Both rarely change, so
 `_engine/worker/claimer.py` reads them again only when this flag is set.
 """
 

@@ -1,12 +1,17 @@
 """Builds and recognizes the placeholders of large values.
 
-A value over `LARGE_BYTES` is stored once, in a separate table under its digest. A *record*, the JSON text in a column
-such as an event's value, holds only a placeholder with the value's digest, size and preview. The placeholder is JSON
-too, so that SQL can read it.
+A value over `LARGE_BYTES` is stored once, in a separate table under its digest (`_store/large_values.py`). A *record*,
+the JSON text in a column such as an event's value, holds only a *placeholder* with the value's digest, size and
+preview. The placeholder is JSON too, so that SQL can read it.
 
-A placeholder begins with a space, and so does a record that contains one. No other JSON that we write has a space
-before a value, so user data that looks like a placeholder is never taken for one. Some records hold more than the
-value, for example how a child run ended. The value is then their last field; see `with_last_field`.
+A record with a large value has one of two forms, and both begin with a space (shown here as ``_``):
+
+    _{"digest":"…","size":70000,"preview":…}                           the placeholder alone
+    _{"message":7,"value":_{"digest":"…","size":70000,"preview":…}}    the placeholder as the last field
+
+No other JSON that we write has a space before a value, so user data that looks like a placeholder is never taken for
+one. In memory, either form may be *loaded*: it is then a `LoadedRecord`, which also carries the value's JSON. *Type
+metadata* is whitespace that follows a value's JSON (`type_metadata.py`).
 """
 
 from __future__ import annotations
@@ -122,6 +127,7 @@ def with_last_field(head: str, value: str) -> str:
         value: the value's JSON, or its placeholder.
     """
     text = f"{head}{value}}}"
+    # The value is an ordinary one, and no placeholder.
     if value[:1] != " ":
         return text
     return with_loaded_value(f" {text}", value.data) if isinstance(value, LoadedRecord) else f" {text}"
@@ -134,6 +140,7 @@ def has_head(text: str, head: str) -> bool:
 
 def placeholder_in(text: str) -> str:
     """Return the placeholder in a record that `with_last_field` built."""
+    # The last character is the record's own closing brace.
     return text[text.index(_PLACEHOLDER_PREFIX) : -1]
 
 
@@ -155,4 +162,5 @@ def expand_placeholder(text: str) -> str | bytes:
         return text
     if is_placeholder(text):
         return text.data
+    # The head without the record's leading space, then the value, then the closing brace.
     return b"%b%b}" % (text[1 : text.index(_PLACEHOLDER_PREFIX)].encode(), text.data)

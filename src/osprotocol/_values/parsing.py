@@ -39,8 +39,11 @@ def parse(
         value = from_json(data, allow_inf_nan=False)
     except (ValueError, TypeError) as error:  # pydantic raises TypeError for a lone surrogate in a `str`
         raise InvalidValueError(value_name, (("$", f"is not JSON: {error}"),)) from None
+    # `from_json` rejects the literals NaN and Infinity, but a number such as 1e999 still becomes infinite. The fast
+    # check only says whether there is a problem, and `find_problem` says where.
     problem = None if _is_shallow_and_finite(value) else find_problem(value)
     if problem is None:
+        # `from_json` silently drops duplicates, so this parses the text again.
         problem = _find_duplicate_key(data)
     if problem is not None:
         raise InvalidValueError(value_name, (problem,))
@@ -92,6 +95,7 @@ def _find_duplicate_key(data: bytes | str) -> tuple[str, str] | None:
 
 def _locate_duplicate_key(value: Any, path: str) -> tuple[str, str] | None:
     """Return the problem for the first duplicate key in data whose objects are `_Pairs`, or None."""
+    # An object is a list too, because `_Pairs` derives from `list`.
     if not isinstance(value, list):
         return None
     seen_keys: set[str | int] = set()

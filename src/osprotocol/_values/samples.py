@@ -2,7 +2,8 @@
 
 If one field is wrong in every row of a long list, a validator builds an error for each row, although only the first few
 are shown. A `Sample` has only the first rows, and so yields the same first errors at a fraction of the cost. A
-*problem* is a pair of a path and a message; see `problems.py`.
+*problem* is a pair of a path, such as ``$.rows[3].price``, and a message; see `problems.py`. Up to `MAX_LISTED`
+problems are all listed; of more, only the first few and the total.
 """
 
 from __future__ import annotations
@@ -47,9 +48,9 @@ class Sample:
 def sampled_problems(
     error: ValidationError, get_value: Callable[[], Any], validate: Callable[[Any], object]
 ) -> Problems:
-    """Return pydantic's errors as `problems_of` does, but take the first problems from a sample if there are very many.
+    """Return the problems in a pydantic error. If there are very many, take the first ones from a sample.
 
-    Pydantic returns only all errors at once, which costs more than validating a sample of plain values.
+    Pydantic hands out an error's details only all at once, which costs more than validating a sample of plain values.
 
     Args:
         error: the error from validating the whole value.
@@ -62,6 +63,7 @@ def sampled_problems(
         except ValidationError as sample_error:
             # A few errors may have been caused by the truncation itself, so the sample is used only if it has many.
             if sample_error.error_count() > MAX_LISTED:
+                # The first problems come from the sample, and the total from the whole value.
                 return first_problems(sample_error, error.error_count())
         except RecursionError:
             pass  # the value contains itself, and so has no sample

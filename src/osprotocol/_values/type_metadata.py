@@ -8,7 +8,13 @@ The metadata is `_PREFIX`, followed by the bits of the notes' deflated JSON, wit
 cannot have a literal tab in a string, so no user data looks like metadata. Stored values have this format, so it must
 never change.
 
-`metadata_for` encodes notes, `metadata_of` cuts the encoded metadata from a text, and `notes_in` decodes it.
+    metadata_for(notes)        encodes notes as metadata
+    metadata_of(text)          returns the metadata at the end of a text, still encoded
+    notes_in(text)             returns that metadata decoded
+    has_metadata(text)         whether the text ends with metadata
+    contains_metadata(text)    whether there is metadata anywhere in the text
+
+`split_json` takes a JSON list or object apart without parsing its items, which would drop their metadata.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 A pydantic ``computed_field``, such as an order's total, is written to JSON but never read. The process that accepts an
 edit has only the JSON Schema, and so cannot recompute the field. Other approvers must not see the old total beside new
-items, so the field shows `PENDING` instead.
+items, so the field shows `PENDING` instead. `_lifecycle/edits.py` calls this module when it accepts an edit.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ PENDING: Final = "(computed after approval)"
 """The text that approvers see in place of a computed field whose object was edited."""
 
 Path = tuple[str | int, ...]
+"""The keys and indexes that lead to a part of the payload, such as ``("items", 2)``. Empty for the whole payload."""
 
 
 def without_stale_computed_fields(edited: Any, original: Any, schema: Mapping[str, Any]) -> Any:
@@ -34,15 +35,15 @@ def without_stale_computed_fields(edited: Any, original: Any, schema: Mapping[st
 
     def computed_at(path: Path) -> set[str]:
         """Return the names of the computed fields of the object at a path."""
-        listed: list[Any] = []
-        declared: set[str] = set()
+        computed_names: list[Any] = []
+        ordinary_names: set[str] = set()
         for branch in branches_at(schema, path):  # each subschema that may describe the object
             if isinstance(branch.get(COMPUTED), list):
-                listed += branch[COMPUTED]
+                computed_names += branch[COMPUTED]
             if isinstance(branch.get("properties"), dict):
-                declared.update(branch["properties"])
+                ordinary_names.update(branch["properties"])
         # Another member of a union may have an ordinary field of the same name, which approvers can edit.
-        return {name for name in listed if isinstance(name, str)} - declared
+        return {name for name in computed_names if isinstance(name, str)} - ordinary_names
 
     def without_computed(value: Any, path: Path) -> Any:
         if isinstance(value, list):
@@ -56,10 +57,13 @@ def without_stale_computed_fields(edited: Any, original: Any, schema: Mapping[st
         """Return the edited part `new`, with its computed fields taken from `old` or marked as pending."""
         if not isinstance(new, dict | list):
             return new
+        # The inputs are all that is not computed. If they are unchanged, the old computed fields still hold.
         new_inputs, old_inputs = without_computed(new, path), without_computed(old, path)
         if canonical(new_inputs) == canonical(old_inputs):
             return old
         if isinstance(new, list):
+            # Align the lists as a diff does, so that an inserted item does not make all later ones look edited. An
+            # added item has no old index, and so is merged with None.
             pairs = paired_items(old_inputs if isinstance(old, list) else [], new_inputs)
             old_by_new_index = {new_index: old[old_index] for old_index, new_index in pairs if old_index is not None}
             return [

@@ -1,9 +1,13 @@
 """Undoes the second validation of the fields that an approver has not touched.
 
-An editable payload is written to JSON and loaded again, which runs the validators of its records (models and
-dataclasses) a second time. Some validators change a value every time, for example by adding a tax. The workflow would
-then get a value that nobody approved, so untouched fields are put back as the code passed them. `inspection/kinds.py`
-defines the kinds of values, such as "atom" and "record".
+An editable payload is written to JSON and loaded again, which runs the validators of its *records* (models and
+dataclasses) a second time. Some validators change a value every time. The workflow would then get a value that nobody
+approved, so `_lifecycle/edits.py` has untouched fields put back as the code passed them.
+
+For example, a validator adds 10% to a price. The `original` has 110, which the approver sees, and `reloaded` has 121.
+If `edited` has 121 too, the price was not touched, and becomes 110 again.
+
+The *parts* of a value are its items or fields, and an *atom*, such as a number, has none; see `inspection/kinds.py`.
 """
 
 from __future__ import annotations
@@ -32,6 +36,7 @@ def restore_untouched_fields(edited: Any, reloaded: Any, original: Any, *, is_in
     if not type(edited) is type(reloaded) is type(original) or is_equal(reloaded, original):
         return edited
     kind = kind_of(edited)
+    # Atoms and sets are restored whole. Outside of records, the load was the first validation, and so it stands.
     if is_in_record and (edited is reloaded or is_equal(edited, reloaded)) and kind in ("atom", "set"):
         return original
     if kind not in ("record", "mapping", "sequence"):
@@ -54,24 +59,25 @@ def restore_untouched_fields(edited: Any, reloaded: Any, original: Any, *, is_in
         for key, old_key in pairs
     }
     changed = {key: part for key, part in restored_parts.items() if part is not edited_parts[key]}
+    # `with_parts` returns a copy with those parts replaced.
     return with_parts(edited, changed) if changed else edited
 
 
 def _paired_positions(new: dict[int, Any], old: dict[int, Any]) -> Iterator[tuple[int, int]]:
-    """Yield the new and the old position of each item in an edited sequence.
+    """Yield the new and the old index of each item in an edited sequence. Both versions are given as dicts by index.
 
-    The old position is that of an equal item, searching onward from the previous match. An item without an equal one is
+    The old index is that of an equal item, searching onward from the previous match. An item without an equal one is
     assumed to have been edited in place, directly after the previous match. It is skipped if the old sequence has no
-    such position.
+    such index. From ``[a, b, c]`` to ``[b, x]``, the pairs are (0, 1) and (1, 2).
     """
-    old_position = -1
-    for position, item in new.items():
-        following = old_position + 1
+    old_index = -1
+    for new_index, item in new.items():
+        next_old_index = old_index + 1
         # Search to the end, and then from the beginning.
-        candidates = chain(range(following, len(old)), range(min(following, len(old))))
-        old_position = next(
+        candidates = chain(range(next_old_index, len(old)), range(min(next_old_index, len(old))))
+        old_index = next(
             (candidate for candidate in candidates if item is old[candidate] or is_equal(item, old[candidate])),
-            following,
+            next_old_index,
         )
-        if old_position in old:
-            yield position, old_position
+        if old_index in old:
+            yield new_index, old_index

@@ -1,7 +1,7 @@
 """Rewrites durations that people type, such as ``"2h"``, into ISO 8601, which pydantic reads as a `timedelta`.
 
 The value's JSON Schema says which strings are durations. The *branches* of a part of the value are all the subschemas
-that may describe it; see `reader.py`.
+that may describe it, such as the members of a union; see `reader.py`. An empty branch accepts anything.
 """
 
 from __future__ import annotations
@@ -28,13 +28,14 @@ def with_iso_durations(value: Any, schema: Schema) -> Any:
     # Most schemas have no duration, so the value need not be traversed.
     if b'"format":"duration"' not in to_json(schema):
         return value
+    # Without a path, `branches_at` returns the branches of the whole value.
     return _DurationRewriter(branches_at(schema), schema).rewrite(value)
 
 
 class _DurationRewriter:
     """Rewrites all the parts of a value that have the same branches, such as one field of every row in a list.
 
-    The branches are analyzed once for all those parts.
+    The branches are analyzed once for all those parts. `root` is the whole schema, in which references are resolved.
 
     Attributes:
         _is_described: whether any branch says something about the parts. If none does, they hold no durations.
@@ -54,6 +55,7 @@ class _DurationRewriter:
             name for branch in branches for keyword in ("properties", OTHER_NAMES) for name in branch.get(keyword, ())
         }
         self._child_by_key: dict[int | str | None, _DurationRewriter] = {}
+        # Each distinct text is converted once. The cache ends with this rewriter.
         self._iso = cache(_to_iso)
 
     def rewrite(self, value: Any) -> Any:
@@ -82,6 +84,7 @@ def _to_iso(text: str) -> str:
     seconds = read_duration(text)
     if seconds is None or seconds >= timedelta.max.total_seconds():
         return text
+    # Keep a text that pydantic accepts as it is.
     with suppress(ValidationError):
         _TIMEDELTA.validate_python(text)
         return text

@@ -2,6 +2,9 @@
 
 By default, pydantic can write only bytes that are valid UTF-8. Those are still stored as a readable string. Any others
 are stored as a data URL, such as ``data:;base64,iVBORw0…``.
+
+There are two ways in. `with_binary_support` rewrites a declared type, so that pydantic calls `to_text` and `from_text`.
+`as_utf8` is for the bytes in a value itself, which `Codec.write` (`codec.py`) may replace before pydantic sees them.
 """
 
 from __future__ import annotations
@@ -57,6 +60,7 @@ def with_binary_support(annotation: Any) -> Any:
     if annotation is bytes:
         return _BinaryBytes
     origin, arguments = get_origin(annotation), get_args(annotation)
+    # The arguments of a `Literal` are values, not types.
     if origin is None or origin is Literal:
         return annotation
     if origin is Annotated:
@@ -65,4 +69,5 @@ def with_binary_support(annotation: Any) -> Any:
     converted = tuple(map(with_binary_support, arguments))
     if all(new is old for new, old in zip(converted, arguments, strict=True)):
         return annotation
+    # Rebuild the generic type with the new arguments. The origin of ``A | B`` cannot be subscripted.
     return Union[converted] if origin in (Union, UnionType) else origin[converted]  # noqa: UP007 - built at run time

@@ -3,7 +3,11 @@
 A class declares a field as secret through its JSON Schema, with ``writeOnly`` or ``format: password``. A server that
 shows a stored value has only its JSON. So the writer adds a *mark* to the value's type metadata: a small JSON Schema
 that flags the secret parts, such as ``{"properties": {"pin": {"writeOnly": true}}}``. The mark does not remove the
-secrets from the stored JSON; `_values/redaction.py` hides them when the value is shown.
+secrets from the stored JSON; `_values/redaction.py`, which calls it a *secrets schema*, hides them when the value is
+shown.
+
+`with_secrets_marked` builds the mark in two stages. It *masks* a throwaway copy of the JSON data, which puts the text
+`MASK` in place of each secret. `_schema_of_masks` then describes where those texts are.
 """
 
 from __future__ import annotations
@@ -49,7 +53,7 @@ def with_secrets_marked(text: str, value: Any, schema: Schema | None = None) -> 
         value: the original value, whose classes may declare secrets.
         schema: the JSON Schema of the value's declared type, which may declare further ones.
     """
-    # Mask a copy of the data, first by the declared type and then by the classes. The mark says where the masks are.
+    # Mask first by the declared type (`mask_declared_secrets`), and then by the value's classes (`mask_secrets`).
     masked = mask_secrets(value, mask_declared_secrets(from_json(text), schema))
     return with_secrets_schema(text, _schema_of_masks(masked))
 
@@ -65,6 +69,7 @@ def mask_secrets(value: Any, data: Any) -> Any:
         return mask_secrets(value.root, data)
     if not isinstance(data, dict | list):
         return data
+    # The value's items or fields, by index, key or name. Data without such a part is paired with None below.
     parts = dict(parts_of(value))
     if isinstance(data, list):
         return [mask_secrets(parts.get(index), item) for index, item in enumerate(data)]
@@ -77,9 +82,10 @@ def mask_secrets(value: Any, data: Any) -> Any:
 
 
 def _schema_of_masks(*values: Any) -> Schema:
-    """Return a JSON Schema that flags every place at which any of these JSON values has `MASK`.
+    """Return a JSON Schema that flags every place at which any of these JSON values has `MASK`; empty if there is none.
 
-    All items of a list share one rule, because an edit may reorder them. The schema is empty if nothing is masked.
+    The values are all those that one rule must cover. The items of a list share a rule, because an edit may reorder
+    them. So ``[{"pin": MASK}, {"id": 1}]`` gives ``{"items": {"properties": {"pin": {"writeOnly": true}}}}``.
     """
     if MASK in values:
         return ALL_SECRET
@@ -88,10 +94,10 @@ def _schema_of_masks(*values: Any) -> Schema:
         if isinstance(value, dict):
             for key, part in value.items():
                 parts_by_key.setdefault(key, []).append(part)
-    fields = {key: inner for key, parts in parts_by_key.items() if (inner := _schema_of_masks(*parts))}
+    schema_by_key = {key: subschema for key, parts in parts_by_key.items() if (subschema := _schema_of_masks(*parts))}
     items = [item for value in values if isinstance(value, list) for item in value]
-    schema = {"properties": fields, "items": _schema_of_masks(*items) if items else {}}
-    if len(fields) > _MAX_MARKED_KEYS:
-        shared_schema = _schema_of_masks(*(part for key in fields for part in parts_by_key[key]))
+    schema = {"properties": schema_by_key, "items": _schema_of_masks(*items) if items else {}}
+    if len(schema_by_key) > _MAX_MARKED_KEYS:
+        shared_schema = _schema_of_masks(*(part for key in schema_by_key for part in parts_by_key[key]))
         schema |= {"properties": {}, "additionalProperties": shared_schema}
-    return {keyword: inner for keyword, inner in schema.items() if inner}
+    return {keyword: subschema for keyword, subschema in schema.items() if subschema}

@@ -3,6 +3,9 @@
 An *excerpt* is a shortened rendering of a value for people to read. It is stored, so it must not reveal what the
 value's own JSON would hide: a field that a serializer encrypts, or one that is excluded. Parts without such rules are
 returned unchanged, for `display_data` to render later.
+
+`_runtime/calls/argument_display.py` calls `serialized_form` before it builds an excerpt. The *parts* of a value are its
+items and fields, a *record* is a model or a dataclass, and a `CompiledType` holds pydantic's serializer for a type.
 """
 
 from __future__ import annotations
@@ -37,6 +40,7 @@ def serialized_form(value: Any, annotation: Any = Any) -> Any:
     if not any(map(_has_custom_serialization, classes_in(value))):
         return value
     try:
+        # Copy the value, with each instance of such a class replaced by its serialized form.
         return replace_parts(value, _has_custom_serialization, _serialize_by_class, _WHAT)
     # The value may contain itself, and copying a part runs the hooks of its class.
     except Exception:  # noqa: BLE001
@@ -54,6 +58,7 @@ def is_hidden_by_serializers(value: Any, annotation: Any = Any) -> bool:
         return False
     if not _texts_in(value) <= _texts_in(form):
         return True
+    # Encryption with a random nonce gives another result each time.
     second_form = serialized_form(value, annotation)
     return canonical(form) != canonical(second_form)
 
@@ -86,12 +91,14 @@ def _has_custom_serialization(cls: type) -> bool:
 
 
 def _serialize_by_class(record: Any, path: str) -> Any:
+    """Return a record as the serializers of its own class write it. `replace_parts` passes `path`, which is unused."""
     return _serialize(compiled_type(type(record)), record)
 
 
 def _serialize(compiled: CompiledType, value: Any) -> Any:
     """Return the JSON data that a type's serializers write for a value, or its `placeholder` if they fail."""
-    # Binary data fails unless a serializer handles it, so the second try replaces it with a description.
+    # There are two tries, which differ in the classes that `_substitute` replaces before the serializers run. Binary
+    # data fails unless a serializer handles it, so the second try withholds `bytes` too.
     for is_withheld in (_is_secret_or_lazy, lambda cls: _is_secret_or_lazy(cls) or cls is bytes):
         with suppress(Exception):  # The user's serializers may raise anything.
             # Without "error", pydantic would skip the serializers where a value does not have the declared type.
@@ -100,6 +107,7 @@ def _serialize(compiled: CompiledType, value: Any) -> Any:
                 mode="json",
                 by_alias=False,
                 warnings="error",
+                # pydantic calls this for a part that it cannot write.
                 fallback=lambda part: to_json_data(part) if kind_of(part) == "record" else display_data(part),
             )
     return placeholder(value)
@@ -114,4 +122,5 @@ def _substitute(part: Any, path: str) -> Any:
     """Return a harmless substitute for a part that is withheld from serializers: a masked secret or a description."""
     if hasattr(type(part), "get_secret_value"):
         return type(part)(MASK)
+    # The description of bytes must be bytes again, to fit the declared type.
     return display_data(part).encode() if type(part) is bytes else display_data(part)

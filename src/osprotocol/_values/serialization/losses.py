@@ -3,6 +3,8 @@
 A *loss* is a part that will not come back when the value is loaded, although the rest is usable, such as a private
 attribute of a model. It is normally a warning. It is an error in a strict workflow, and when a field of an input is
 excluded from JSON, because the workflow would never see what its caller passed.
+
+`roundtrip.py` finds the losses, by comparing a value with what is read back from its JSON.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 pydantic 2 can neither validate nor write these classes, and its own errors do not name the cause. This module never
 imports `pydantic.v1`: if the user has such a class, that package is already loaded.
+
+A *core schema* is pydantic 2's description of a type, a tree of dicts called *nodes*. `compiled_type.py` passes nodes
+to `v1_class_of`, and replaces the validators of each one that it recognizes with `reject_v1_value`.
 """
 
 from __future__ import annotations
@@ -32,6 +35,7 @@ def v1_class_of(node: Node) -> type | None:
     first_step = node["steps"][0]
     validator = first_step["function"]["function"] if first_step["type"] == "function-plain" else None
     is_old_validator = getattr(validator, "__module__", None) in _VALIDATING_MODULES
+    # The old validator is a method that is bound to the user's class.
     return getattr(validator, "__self__", None) if is_old_validator else None
 
 

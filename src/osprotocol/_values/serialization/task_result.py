@@ -18,10 +18,14 @@ from osprotocol.errors import InvalidValueError, LimitExceededError
 class TaskResultCodec(Codec[Any]):
     """A `Codec` that drops an unstorable result if nobody wants it, instead of raising an error.
 
-    A result is unwanted if the task is annotated ``-> None``, or if it has ``keep=0`` and no declared result type.
+    A result is unwanted if the task is annotated ``-> None``, or if it has ``keep=0`` and no declared result type. The
+    caller first passes the result to `drain`, which reads the iterators in it, and then to `dump`, which returns the
+    JSON and the value as it will be loaded. Both override those of `Codec` (`codec.py`).
 
     Args:
-        is_kept: False if the task has ``keep=0``.
+        annotation: the declared type of the result; `Any` if there is none.
+        what: how messages name the result.
+        is_kept: False if the task has ``keep=0``, so that its runs are not kept once they have ended.
     """
 
     __slots__ = ("_is_wanted",)
@@ -45,6 +49,7 @@ class TaskResultCodec(Codec[Any]):
                 raise
             if self._is_wanted:
                 raise _with_advice(error) from None
+        # Only an unwanted result that cannot be stored gets here. "$" is the path of the whole value.
         if report is not None:
             report(self.what, [Loss("$", f"the {type(value).__name__} value is not stored; the result is None")])
         return b"null", None

@@ -4,8 +4,9 @@ pydantic's error says neither where the offending part is nor what to do about i
 `explain_write_error` searches the value for that part, and builds an error with its path, such as
 ``$.items[2].client``.
 
-`inspection/kinds.py` defines the kinds of values. Only arrays, callables and objects of unknown classes are suspects,
-and ranges and slices.
+`to_json_data` is our fallback, which pydantic calls for a part that it cannot write itself. The search calls it again
+on each part that may have failed there: arrays, callables, objects of unknown classes, ranges and slices.
+`inspection/kinds.py` defines these kinds.
 """
 
 from __future__ import annotations
@@ -57,6 +58,8 @@ def explain_write_error(
     if cause is not None:
         return LimitExceededError(what, cause.size, cause.limit_name, cause.limit)
     reason = str(error).splitlines()[0].removeprefix("Error serializing to JSON: ").removeprefix("ValueError: ")
+    # First look for bad content, such as NaN or excessive depth, and then for a class without a JSON form. If neither
+    # is found, report pydantic's own reason for the whole value, whose path is "$".
     if problem := find_problem(value):
         return InvalidValueError(what, (problem,))
     part = _find_unwritable(value, "$") or _UnwritablePart("$", f"has no JSON form: {reason}", met_unknown_class)
@@ -69,6 +72,8 @@ def _find_unwritable(value: Any, path: str) -> _UnwritablePart | None:
     if kind_of(value) in ("array", "object", "callable") or type(value) in (range, slice):
         unknown_classes: list[type] = []
         try:
+            # Only the error matters. The call also appends the value's class to the list if it does not know that
+            # class.
             to_json_data(value, unknown_classes)
         except (ValueError, LimitExceededError) as error:
             return _UnwritablePart(path, str(error), bool(unknown_classes))

@@ -3,6 +3,9 @@
 The LangGraph adapter copies or serializes a conversation after every node, which would take quadratic time in all.
 `ListCache` keeps the results in blocks of items. Each block has a `ChangeDetector`, which checks cheaply that nothing
 inside those items has been changed in place.
+
+For example, a list grows from 40 items to 41. The first 32 make two blocks, whose results are cached or reused, and the
+other 9 are converted anew. A replaced item is noticed by identity, and ends the cached blocks there.
 """
 
 from __future__ import annotations
@@ -43,17 +46,18 @@ class ListCache:
         items = list(items)
         # Only whole blocks of leading items that were already in the previous version are worth caching. The final
         # False marks the end if all of them match.
-        matches = [*map(is_, items, self._previous_items), False]
-        common_count = matches.index(False)
+        is_same_item = [*map(is_, items, self._previous_items), False]
+        common_count = is_same_item.index(False)
         cacheable_count = common_count - common_count % _BLOCK_ITEMS
-        blocks, results = {}, []
+        block_by_start, results = {}, []
         for start in range(0, cacheable_count, _BLOCK_ITEMS):
             block = self._current_block(start, items[start : start + _BLOCK_ITEMS])
             if block is None:
                 break
-            blocks[start] = block
+            block_by_start[start] = block
             results += block.results
-        self._previous_items, self._block_by_start = items, blocks
+        self._previous_items, self._block_by_start = items, block_by_start
+        # Convert everything after the last usable block.
         return results + self._convert_items(items[len(results) :])
 
     def _current_block(self, start: int, items: list[Any]) -> _Block | None:

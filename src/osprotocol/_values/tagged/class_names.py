@@ -1,6 +1,7 @@
 """Gives classes the names under which tagged values store them, and finds a class by such a name.
 
-A lookup never imports a module, so stored data cannot cause code to be loaded. Only loaded classes are found.
+A *tagged value* is JSON that names its class, as in ``{"$type": "shop.Order", ...}``; see `data.py`. A lookup never
+imports a module, so stored data cannot cause code to be loaded. Only loaded classes are found.
 """
 
 from __future__ import annotations
@@ -31,10 +32,11 @@ def subclass_named(name: str, *bases: type) -> Any:
 def _with_subclasses(bases: tuple[type, ...]) -> Iterator[type]:
     """Yield some classes and all their loaded subclasses, breadth-first, except those marked with `STAND_IN_MARKER`."""
     pending, seen = list(bases), set[int]()
-    for cls in pending:
+    for cls in pending:  # The list grows during the loop.
         yield cls
         subclasses: list[type] = type.__subclasses__(cls)
-        # Subclasses are listed in the order of their definition, so a class that was defined again is found first.
+        # Python lists subclasses in the order of their definition. Reverse that, so that the newest definition of a
+        # name is found first.
         unseen = [
             subclass
             for subclass in reversed(subclasses)
@@ -70,9 +72,11 @@ def _find_script_or_imported_class(name: str) -> type | None:
     packages has its qualified name. Only names are compared, so an unrelated class of the same name may match.
     """
     qualname = name.removeprefix("__main__.")
+    # The name is not in ``__main__``: the class was imported where it was stored, and may be in the script here.
     if qualname == name:
         main_class = getattr(sys.modules.get("__main__"), name.rpartition(".")[2], None)
         return main_class if isinstance(main_class, type) else None
+    # The class was in the script where it was stored, and may have been imported here.
     candidates = [cls for cls in _with_subclasses((object,)) if cls.__qualname__ == qualname]
     candidates = [cls for cls in candidates if not is_installed(str(cls.__module__))]
     return candidates[0] if len(candidates) == 1 else None

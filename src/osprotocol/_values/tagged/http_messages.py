@@ -3,6 +3,9 @@
 The exceptions of most API clients hold such objects, and code that handles them reads the response's status, headers
 and body. These must therefore survive when the exception is stored. Of a request, only the method and the URL without
 its query and user information are kept, because the rest may contain credentials.
+
+A *message* here is any of these three objects. `data.py` stores its data beside the name of its class. Classes are
+recognized by name, so neither library is imported.
 """
 
 from __future__ import annotations
@@ -30,16 +33,19 @@ def dump_message(value: Any) -> dict[str, Any] | None:
         return {"method": value.method, "url": str(value.url.copy_with(query=None, username=None, password=None))}
     if cls.__name__ != "Response":
         return None
-    parts = {"status": value.status_code, **(dump_message(value.headers) or {})}
+    data = {"status": value.status_code, **(dump_message(value.headers) or {})}
     with suppress(RuntimeError):  # The response has no request.
-        parts["request"] = dump_message(value.request)
+        data["request"] = dump_message(value.request)
     with suppress(RuntimeError):  # The response was streamed, and its body has not been read.
-        parts["body"] = value.content.decode("utf-8", "replace").replace("\0", "\ufffd")
-    return parts
+        data["body"] = value.content.decode("utf-8", "replace").replace("\0", "\ufffd")
+    return data
 
 
 def load_message(cls: Any, parts: dict[str, Any]) -> Any:
-    """Rebuild a request, a response or a `Headers` object from the data that `dump_message` returned."""
+    """Rebuild a request, a response or a `Headers` object of the class `cls` from what `dump_message` returned.
+
+    The keys of `parts` say which it is: a request has ``url``, a response has ``status``, and `Headers` has neither.
+    """
     if "url" in parts:
         return cls(parts["method"], parts["url"])
     headers = [(name.encode(), text.encode()) for name, text in parts["headers"]]

@@ -3,6 +3,9 @@
 This is the entry point for values without a declared type, which the agent adapters and tracked state have to store. A
 part that JSON has no form for is tagged with the name of its class; `data.py` describes the format. A *plain class* is
 one whose whole state is in its attributes, unlike a lock or a socket.
+
+Each writer extends the one before: `TaggedWriter` (`data.py`) writes data, `ExceptionWriter` (`exceptions.py`) adds
+exceptions, and `ObjectWriter` adds plain classes. `ExceptionReader` reads what any of them has written.
 """
 
 from __future__ import annotations
@@ -22,9 +25,11 @@ class ObjectWriter(ExceptionWriter):
 
     def _write_live_object(self, value: Any) -> Any:
         """Override the hook for the kinds that are not data (`LIVE_KINDS` in `inspection/kinds.py`)."""
-        # Exceptions count as native. They and httpx objects have their own forms, which the base classes write.
+        # A *native* class is implemented partly in C, so its attributes may not be its whole state. Exceptions count as
+        # native. The base classes write them and httpx objects, and reject the rest.
         if kind_of(value) != "object" or is_native(type(value)) or http_messages.dump_message(value) is not None:
             return super()._write_live_object(value)
+        # Number the object before its attributes are written, so that shared and cyclic references can refer to it.
         self._remember(value)
         return self._write_fields(value)
 
