@@ -53,6 +53,7 @@ class Backend(ABC):
         # Import what workflow code calls now: only workers need it, and it must not delay their first run.
         import_module("osprotocol._runtime.operations.context")
         worker.writer.thread.start()  # once a step has used up the memory, starting a thread may fail
+        # Creating the watchdog starts it. `install` begins the capture of logs, and returns the function that ends it.
         watchdog, remove_logging = Watchdog(worker), install(worker, log_level)
 
         def stop_monitoring() -> None:

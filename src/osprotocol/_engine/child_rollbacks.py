@@ -38,16 +38,20 @@ def _descendants_in_sagas(run_id: str, reader: Reader) -> list[RunState]:
     run = reader.find(run_id)
     if run is None:  # the run was deleted, so all its children had ended
         return []
-    unfinished = [key for key, _, ended_at in reader.rows("family", (run.key,)) if ended_at is None]
-    return [child for child in map(reader.load, unfinished) if child and child.saga is not None]
+    # The query ``family`` returns the key, id and end of the run itself and of all its descendants.
+    unfinished_keys = [key for key, _, ended_at in reader.rows("family", (run.key,)) if ended_at is None]
+    # `saga` is set both inside a block of `ctx.saga` and while that block rolls back.
+    return [child for child in map(reader.load, unfinished_keys) if child and child.saga is not None]
 
 
 async def _wait_for_end(engine: EmbeddedEngine, key: int) -> bool:
     """Return True once the run has ended or was deleted, or False as soon as it awaits a person or is stuck."""
     changed = asyncio.Event()
+    # Every commit of any process sets `changed`. Subscribing before the first read ensures that none is missed.
     unsubscribe = engine.router.subscribe(changed)
     try:
         while (run := await engine.readers.read(partial(_snapshot_if_unfinished, key))) is not None:
+            # `stuck` is a text that says why the run cannot move, for example because no worker has its code.
             if run.status is RunStatus.AWAITING or run.stuck:
                 return False
             await changed.wait()

@@ -76,6 +76,7 @@ class Listeners:
         The listener must be a bound method. It is unregistered automatically when its object is freed.
         """
         method: Any = listener
+        # As with any `weakref.ref`, the second argument is called with the reference when the object is freed.
         registration = _Registration(method.__self__, _Registration.stop)
         registration.registrations_by_key = self._registrations_by_key
         registration.key = key
@@ -92,6 +93,7 @@ class Listeners:
         for registration in list(self._registrations_by_key.get(key, ())):
             registration.has_ended = has_ended
             try:
+                # Calling a weak reference returns its object, or None if the object was freed.
                 if (instance := registration()) is not None:
                     registration.function(instance, update)
             except Exception as error:  # noqa: BLE001 - the other listeners must still be called

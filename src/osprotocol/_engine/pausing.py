@@ -1,8 +1,8 @@
 """Pauses or resumes a whole queue or workflow, and waits until the workers have confirmed a pause.
 
 Workers cache the stored pauses, so a worker may still claim runs just after a pause is committed. Each worker therefore
-stores the version of the pauses that it obeys. `set_paused` polls those versions, and warns about workers that do not
-confirm in time.
+*confirms* a pause, by storing in its row the version of the pauses that it obeys. `set_paused` polls those versions,
+and warns about workers that do not confirm in time.
 """
 
 from __future__ import annotations
@@ -34,10 +34,14 @@ async def set_paused(
     """Pause or resume a queue or workflow, and return its pause state with any warnings.
 
     A pause waits about three seconds at most for the live workers to confirm it. A resume admits the runs that the
-    pause held back, and does not wait for workers. `by` names the person who acts.
+    pause held back, and does not wait for workers.
+
+    `worker` is this engine's own, which provides the writer and the readers even if it executes no runs. `by` names the
+    person who acts.
     """
     check_name(name, f"{kind} name")
     check_person(by)
+    # On a server, this is the signed-in user, who is recorded with the change. Elsewhere it is None.
     actor = acting.get()
     try:
         has_changed = await worker.writer.execute(
@@ -57,6 +61,7 @@ async def set_paused(
         version = stored_pauses(reader).version
         peers = [peer for peer in workers_of(reader, kind, name) if worker.store.liveness.is_alive(peer.key)]
         # Workers of releases up to 0.2.0 (`FIRST_FORMAT`) never confirm a pause, so do not wait for them.
+        # A confirmation is an extra entry in the JSON column ``accepts``; it is missing if the worker has stored none.
         unconfirmed_warnings = [
             f"worker {worker_name(reader, peer)} has not confirmed this pause yet; see 'osp workers'"
             for peer in peers

@@ -30,7 +30,7 @@ class Readiness:
         """Return the reasons why the database cannot accept changes, or an empty list if it is ready.
 
         `check` is `Engine.problems`. Within a second of the start of the last check, this returns the last known
-        result.
+        result, which is "ready" until the first check has ended.
         """
         now = monotonic_s()
         if self._checked_at is not None and now - self._checked_at < _CACHE_TTL_S:

@@ -40,31 +40,39 @@ async def commit_command(
         run_id: the id that the caller gave, which may be shortened. It guards against an outdated `key`.
         command: what to do.
     """
-    request_id = getattr(command, "request_id", None)  # Only commands that address a request have one.
+    # None if the command addresses no request, or leaves it to `decide` to find the only open one.
+    request_id = getattr(command, "request_id", None)
+    # On a server, this is the signed-in user, who is recorded with the change. Elsewhere it is None.
     actor = acting.get()
-    # `apply` sets these two, for use after the commit.
+    # `apply` sets these two, for use after the commit. `rejections` has at most one error.
     rejections: list[Exception] = []
     has_successor = False
     if (isinstance(command, c.Respond) and is_large(command.answer)) or writes_files(command):
+        # This moves the commit from the event loop to the writer's thread.
         writer.expect_large()
 
     def apply(transaction: Transaction) -> tuple[RunState, Any]:
         nonlocal has_successor
-        keyed_command = command
+        complete_command = command
         rejections.clear()  # the writer calls this again after a conflict
         if isinstance(command, c.OpenRequest):
-            keyed_command = command._replace(key=transaction.next_request_key())
+            # A new request needs a row key of its own, which only the transaction can allocate.
+            complete_command = command._replace(key=transaction.next_request_key())
         run = transaction.state(key)
         has_successor = run.successor is not None
         if not run.id.startswith(run_id):
             raise RunNotFoundError(run_id)  # the run was deleted, and its key was reused
+        # Raises if a vote would answer this run's interrupt, but may be meant for a descendant's open approval.
         answer_checks.check_no_approval_below(transaction, run, command)
         try:
-            decision = transaction.apply(key, keyed_command, request_id, actor)
+            decision = transaction.apply(key, complete_command, request_id, actor)
         except (RequestNotFoundError, InvalidTransitionError):
+            # If the request that was probably meant is closed, raise a more helpful error, which says how it was
+            # decided.
             if isinstance(command, c.Vote | c.Respond | c.Delegate) and request_id is None:
                 answer_checks.raise_if_decided(transaction, key, command)
             raise
+        # `decide` returns an error instead of raising it if the change must be committed all the same.
         if decision.error is not None:
             rejections.append(decision.error)
         answer_checks.log_answer(transaction, command, decision)
@@ -72,6 +80,8 @@ async def commit_command(
 
     is_synced = isinstance(command, _SYNCED_COMMANDS)
     try:
+        # `is_pure` lets the store call `apply` in additional dry runs, to fetch its reads together with those of
+        # others.
         state, reply = await writer.execute(apply, force_sync=is_synced, is_pure=True)
     except successors.REJECTIONS as error:
         if has_successor:

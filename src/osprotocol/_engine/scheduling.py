@@ -1,7 +1,8 @@
 """`ScheduleActions`: commits what people do to schedules, such as creating, pausing or triggering one.
 
 The rules are in `runs/schedules.py`, as functions of a transaction. This module adds what happens around that
-transaction: it determines who acts, and afterward sets the timer for the next tick.
+transaction: it determines who acts, and afterward sets the timer for the next *tick*, an instant at which the schedule
+starts a run.
 """
 
 from __future__ import annotations
@@ -24,7 +25,10 @@ T = TypeVar("T")
 
 
 class ScheduleActions:
-    """The engine's actions on schedules. In each method, `by` names the person, unless a server has set `acting`.
+    """The engine's actions on schedules.
+
+    In each method, `by` is the name that the caller gives for the person. A server also sets the context variable
+    `acting` to the signed-in user, which is passed on as `actor`.
 
     Args:
         worker: the engine's worker, which provides the writer, the readers and the clock even if it executes no runs.
@@ -43,6 +47,7 @@ class ScheduleActions:
 
     async def put(self, schedule: NewSchedule, by: str) -> ScheduleInfo:
         """Create or replace a schedule, and return its description."""
+        # Only the pytest plugin listens to this.
         creations.report(self._worker.writer, "schedule", schedule.name)
         new = schedules.new_schedule(schedule, self._worker.clock.now())
         return await self._update_schedule(partial(schedules.put, new=new), by)
@@ -65,12 +70,16 @@ class ScheduleActions:
         """Commit a change of a schedule, set the timer for its next tick, and return the schedule's description."""
         saved = await self._write_schedule(act, by)
         if self._is_worker():
+            # The timer fires no later than the next tick. None, for a schedule without one, is ignored.
             self._timers.wake_by(saved.next_at)
         describe = partial(schedule_info, schedule=saved, now=self._worker.clock.now())
+        # ``()`` declares no queries in advance, but lets the read share its round trips with other reads.
         return await self._worker.readers.read_small(describe, ())
 
     async def _write_schedule(self, act: Callable[..., T], by: str) -> T:
         """Commit a person's action on a schedule, and return the result of ``act(transaction, by=..., actor=...)``."""
         self._check_open()
         check_person(by)
+        # `is_pure` lets the store call `act` in additional dry runs, so `act` must change nothing outside the
+        # transaction.
         return await self._worker.writer.execute(partial(act, by=by, actor=acting.get()), force_sync=True, is_pure=True)

@@ -18,9 +18,11 @@ from osprotocol._store.transaction import Transaction
 def report_unfinished(transaction: Transaction, runs: Sequence[RunState]) -> list[None]:
     """Count an incident and log an error for each of these runs, whose cleanups did not finish.
 
-    Returns a None for each run, because a `Grouped` function must return one result per item.
+    Returns a None for each run. `Completer` passes this function to `Grouped` (`_store/operations.py`), which calls it
+    once for all runs of a commit, and needs one result per run.
     """
     now = transaction.now
+    # A tally counts failures for the server's incidents. Its two times are the first and the last occurrence.
     add_tallies(transaction, [Tally("cleanup", run.workflow, now, now, reason=f"see run {run.id}") for run in runs])
     for run in runs:
         text = f"{cleanup_problem(run)}. Check what it has done, and do the rest by hand"

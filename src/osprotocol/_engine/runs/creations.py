@@ -23,6 +23,7 @@ which may still fail."""
 
 def report(writer: Writer, kind: CreationKind, name: str) -> None:
     """Notify the listener of a creation, if a listener is set. `name` is the run's id or the schedule's name."""
+    # The global is read only once, so it cannot become None between the test and the call.
     if (listen := listener) is not None:
         listen(writer, kind, name)
 
@@ -35,4 +36,5 @@ def report_start(writer: Writer, start: Start) -> None:
     if start.idempotency_key is None:
         report(writer, "run", start.id)
     else:
+        # With an idempotency key, the run's id derives from the workflow and that key.
         report(writer, "run with key", derived_id(start.workflow, start.idempotency_key))

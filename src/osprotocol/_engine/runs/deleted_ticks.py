@@ -1,7 +1,8 @@
 """Records the ticks of schedules whose runs were deleted, so that those runs are never started again.
 
 A *tick* is an instant at which a schedule starts a run. The run's id derives from the tick, which prevents a second
-start only while the run exists. After a deletion, a backfill would repeat the run.
+start only while the run exists. After a deletion, a backfill would repeat the run. So `retention.py` calls `record`
+when it deletes runs, and `schedules.py` asks `find_deleted` before it starts the run of a tick.
 
 Evenly spaced ticks share one row, a `_TickRange`. The rows do not depend on the schedule's rule, and outlive the
 schedule, as the ids of its runs do.
@@ -37,6 +38,7 @@ class _TickRange(NamedTuple):
 
 def record(transaction: Transaction, deleted: Iterable[RunState]) -> None:
     """Record the ticks of runs that are being deleted. Runs that no schedule has started are ignored."""
+    # A `Tick` is a schedule's name and an instant, `at`. Everywhere else in this file, a tick is only the instant.
     ticks = sorted({tick for state in deleted if (tick := tick_of(state.seed, state.labels)) is not None})
     ticks_by_schedule = {
         name: [tick.at for tick in group] for name, group in groupby(ticks, lambda tick: tick.schedule)
@@ -46,6 +48,7 @@ def record(transaction: Transaction, deleted: Iterable[RunState]) -> None:
     def add_schedule(transaction: Transaction, schedule: str) -> None:
         _add_ticks(transaction, schedule, ticks_by_schedule[schedule])
 
+    # `for_each` is a plain loop, except that the store may add dry runs to fetch the reads of all items together.
     transaction.for_each(add_schedule, list(ticks_by_schedule))
 
 
@@ -53,16 +56,18 @@ def _add_ticks(transaction: Transaction, schedule: str, ticks: list[int]) -> Non
     """Append each of a schedule's ascending `ticks` to the nearest range before it, or else begin a new range."""
 
     def read_range_before(transaction: Transaction, tick: int) -> _TickRange | None:
+        # The query returns the range that ends last before `tick`, if any.
         return next(map(_TickRange._make, transaction.rows("deleted_ticks_before", schedule, tick)), None)
 
-    recorded = find_deleted(transaction, schedule, ticks)
-    new_ticks = [tick for tick in ticks if tick not in recorded]
+    already_recorded = find_deleted(transaction, schedule, ticks)
+    new_ticks = [tick for tick in ticks if tick not in already_recorded]
     stored_ranges = transaction.for_each(read_range_before, new_ticks)
     # All ranges were read before the first write, so `stored_ranges` does not show the range that this loop wrote last.
     last_written: _TickRange | None = None
-    for tick, stored in zip(new_ticks, stored_ranges, strict=True):
-        nearest = max(filter(None, (last_written, stored)), key=lambda earlier: earlier.last_at, default=None)
+    for tick, stored_range in zip(new_ticks, stored_ranges, strict=True):
+        nearest = max(filter(None, (last_written, stored_range)), key=lambda earlier: earlier.last_at, default=None)
         if nearest is not None and nearest.can_append(tick):
+            # This makes `tick` the end of the range, and its distance from the previous end the step.
             transaction.execute("extend_deleted_ticks", schedule, nearest.first_at, nearest.last_at, tick)
             last_written = _TickRange(nearest.first_at, tick, step_us=tick - nearest.last_at)
         else:

@@ -19,10 +19,12 @@ class WorkerLifetime(NamedTuple):
     """A row of the table of workers, for a worker that may have stopped or died.
 
     Attributes:
-        peer: the worker's heartbeat, and what it can execute.
-        status: ``alive`` while the worker is registered, which it still is just after a crash; ``stopped`` after a
-            shutdown.
-        ended_at: when its runs were released. Releases up to 0.4.0 do not record that.
+        peer: what the worker can execute. Its `seen_at` is the last heartbeat, and its `stopped_at` the beginning of
+            the shutdown.
+        status: ``alive`` while the worker is registered, which it still is just after a crash; ``dead`` once the crash
+            was noticed; ``stopped`` after a shutdown.
+        ended_at: when its runs were released for other workers; None until then. Releases up to 0.4.0 do not record
+            that.
     """
 
     peer: Peer
@@ -56,7 +58,8 @@ def downtimes_of(workers: list[WorkerLifetime], now: int, is_alive: Callable[[in
     """Return the gaps between the lifetimes of workers, each as its beginning and end.
 
     After a crash, a gap lasts until the runs of the dead worker are released, because the next worker cannot continue
-    them earlier. A gap is reported only once another worker has started.
+    them earlier. A gap is reported only once another worker has started. For example, A sends its last heartbeat at 10
+    and crashes. B starts at 30, and releases A's runs at 35. The gap is (10, 35).
 
     Args:
         workers: the workers, in the order in which they started.

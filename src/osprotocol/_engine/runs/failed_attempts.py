@@ -5,7 +5,7 @@ calls these functions, which read the journal in the same transaction and add th
 
 The *causes* of a failure are the positions of the operations whose errors ended the attempt. A `RetryPlan` lists the
 *forgotten* operations, which are executed again, and the *offered* operations, whose outcomes are reused if the code
-makes the same call.
+makes the same call. Here, an *attempt* is one numbered try of the whole run (`RunState.attempt`).
 """
 
 from __future__ import annotations
@@ -46,6 +46,7 @@ def _prepare_retry(transaction: Transaction, key: int, command: c.Fail, causes: 
     If a saga's undo has not run, log that instead, and return the command with ``retry=False``.
     """
     history = read_journal(transaction.journal(key))
+    # After a timeout, no operation has failed, so there are no causes to plan from.
     if command.is_timeout:
         plan = plan_after_interruption(history, is_automatic=True)
     else:
@@ -70,6 +71,7 @@ def _prepare_records(transaction: Transaction, key: int, history: History, plan:
         transaction.execute("return_messages", key, position)
     if finished := finished_cleanups(history, plan):
         text = cleanup_warning(finished)
+        # An earlier retry of this run may have logged the same warning.
         if not transaction.rows("log_with_message", key, text):
             transaction.log(LogRow(key, transaction.now, "warning", text, transaction.state(key).attempt))
 
@@ -95,10 +97,11 @@ def plan_again(key: int, epoch: int, causes: Sequence[str], not_before: int, tra
         return False
     history = read_journal(transaction.journal(key))
     plan = plan_retry(history, causes, is_automatic=True)
-    repeated = [history.recorded[cause] for cause in causes if cause in plan.forgotten]
-    if not repeated or rollbacks.obstacle_to_retry(transaction, history, plan) is not None:
+    # Only failures that the new plan forgets are executed again. Without any, another pass would end the same way.
+    records_to_repeat = [history.recorded[cause] for cause in causes if cause in plan.forgotten]
+    if not records_to_repeat or rollbacks.obstacle_to_retry(transaction, history, plan) is not None:
         return False
-    text = f"the failure of {repeated[0].description} was only replayed, so this attempt now tries that work again"
+    text = f"the failure of {records_to_repeat[0].description} was only replayed, so this attempt now tries that work again"
     transaction.log(LogRow(key, transaction.now, "info", text, state.attempt))
     _prepare_records(transaction, key, history, plan)
     transaction.apply(key, c.PlanAgain(epoch, plan.forgotten, plan.offered, not_before))
@@ -110,6 +113,7 @@ def _with_other_causes(transaction: Transaction, key: int, command: c.Fail, caus
 
     They are added to the details of the error as ``others``, where `kept_records.py` reads them.
     """
+    # A manual retry plans from the first cause, which the error names already, and so forgets these positions anyway.
     implied_by_first = plan_retry(read_journal(transaction.journal(key)), causes[:1]).forgotten
     error = decode(command.error)
     error["details"]["others"] = [cause for cause in causes if cause not in implied_by_first][:_MAX_CAUSES]

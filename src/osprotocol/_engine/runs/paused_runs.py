@@ -1,9 +1,13 @@
 """Keeps the runs of paused queues and workflows from taking slots under a limit, and admits them on a resume.
 
-Pausing a worker queue or a workflow changes one setting and no run. So admission checks each queued run against that
-setting, and skips a paused run, which keeps its order. A resume changes no run either, so nothing would fill the slots
-that stayed free. Therefore a skip is noted in the setting `_SKIPPED_SETTING`, and `refill_queues` then visits the queue
-of every limit.
+Two kinds of queue meet here. A *worker queue* selects the workers of a run, and can be paused. In a *limit queue*
+(``line`` in SQL), runs wait for a slot under a limit; giving them one is *admission*.
+
+1. A pause changes one row of the table of settings, and no run.
+2. `admission.py` and `step_queue.py` ask `PausedRuns.should_skip` about each waiting run. A skipped run keeps its
+   order, and the skip is noted in `_SKIPPED_SETTING`.
+3. A resume changes no run either, so nothing would fill the slots that stayed free. So `refill_queues` looks for that
+   note, and then visits every limit queue that has waiting runs.
 """
 
 from __future__ import annotations
@@ -39,10 +43,11 @@ class PausedRuns:
     def __init__(self, transaction: Transaction) -> None:
         self.pauses = Pauses(scalar(transaction.rows("find_setting", PAUSES_SETTING)))
         self.lanes: set[str] = set()
+        # The worker queue of each workflow, for runs whose start chose none. An empty `Pauses` is false.
         self._declared_queues = declared_queues(transaction.rows("living_workers")) if self.pauses else {}
 
     def should_skip(self, transaction: Transaction, run: RunState) -> bool:
-        """Return whether the queue or workflow of a run or of one of its ancestors is paused.
+        """Return whether a run or an ancestor has a paused worker queue or workflow, and if so, note the skip.
 
         The first such run in a transaction also writes `_SKIPPED_SETTING`, so that the resume is certain to admit it.
         """
@@ -62,6 +67,7 @@ class PausedRuns:
 
 def paused_runs(transaction: Transaction) -> PausedRuns:
     """Return the `PausedRuns` of a transaction, which is created on first use."""
+    # The attribute is None at first. Its declared type is `object`, since the store may not import the engine.
     if not isinstance(transaction.paused_runs, PausedRuns):
         transaction.paused_runs = PausedRuns(transaction)
     return transaction.paused_runs
@@ -87,10 +93,10 @@ async def refill_queues(writer: Writer) -> None:
         return
     # While any pause lasts, the refill may skip runs again, so it must leave `_SKIPPED_SETTING` for a later refill.
     has_pauses = bool(Pauses(settings.get(PAUSES_SETTING)))
-    version = None if has_pauses else settings[_SKIPPED_SETTING]
-    after: str | None = ""
-    while after is not None:
-        after = await writer.execute(partial(_refill_batch, version=version, after=after))
+    version_to_clear = None if has_pauses else settings[_SKIPPED_SETTING]
+    last_queue: str | None = ""
+    while last_queue is not None:
+        last_queue = await writer.execute(partial(_refill_batch, version=version_to_clear, after=last_queue))
 
 
 def _refill_batch(transaction: Transaction, version: str | None, after: str) -> str | None:
@@ -104,10 +110,14 @@ def _refill_batch(transaction: Transaction, version: str | None, after: str) -> 
     Returns:
         The last queue of this batch; None if no queues were left.
     """
-    if queues := [queue for (queue,) in transaction.rows("lines_with_queued_runs", after, _MAX_QUEUES_PER_COMMIT)]:
-        transaction.changed_queues.update(dict.fromkeys(queues, True))
-        return str(queues[-1])
+    if limit_queues := [
+        queue for (queue,) in transaction.rows("lines_with_queued_runs", after, _MAX_QUEUES_PER_COMMIT)
+    ]:
+        # True means that more has changed than the arrival of new runs, so the older runs are considered too.
+        transaction.changed_queues.update(dict.fromkeys(limit_queues, True))
+        return str(limit_queues[-1])
     transaction.lock(PAUSES_SETTING)
+    # Another value means that a run was skipped under a newer pause meanwhile, which needs a refill of its own.
     if scalar(transaction.rows("find_setting", _SKIPPED_SETTING)) == version:
         transaction.execute("forget_setting", _SKIPPED_SETTING)
     return None

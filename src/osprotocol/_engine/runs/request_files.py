@@ -26,21 +26,29 @@ async def read_file(engine: Engine, request: Request, digest: str) -> bytes:
     Raises:
         AttachmentNotFoundError: the payload has no such file, or only the file's description is stored.
     """
-    missing = AttachmentNotFoundError(request.run_id, request.id, digest[:80])
+    # The digest comes from the caller, so the error quotes only its beginning.
+    not_found = AttachmentNotFoundError(request.run_id, request.id, digest[:80])
+    # `original` is the payload before approvers edited it. Its files stay readable.
     if all(file.sha256 != digest for file in attachments_in([request.payload, request.original])):
-        raise missing
+        raise not_found
     try:
-        return b"".join([part async for part in engine.read_value(request.run_id, digest)])
+        return b"".join([chunk async for chunk in engine.read_value(request.run_id, digest)])
     except ValueNotFoundError:
-        raise missing from None
+        raise not_found from None
 
 
 def payload_to_copy(transaction: Transaction, request: RequestState) -> str | None:
     """Return a request's payload for use in a request of another run, which then also keeps the files stored.
 
-    Only the files that the request's own run has stored are passed on.
+    Only the files that the request's own run has stored are passed on. `reapproval.py` calls this when a retry or fork
+    asks a request again. None means that the request has no payload.
     """
-    stored = [digest for digest in digests_in(request.payload) if transaction.rows("find_use", request.run, digest)]
+    # The query ``find_use`` returns a row if this run is among those that keep the large value stored.
+    stored_digests = [
+        digest for digest in digests_in(request.payload) if transaction.rows("find_use", request.run, digest)
+    ]
     if not request.payload:
         return request.payload
-    return with_files(request.payload, dict.fromkeys(stored))  # No contents are given, since they are stored already.
+    return with_files(
+        request.payload, dict.fromkeys(stored_digests)
+    )  # No contents are given, since they are stored already.

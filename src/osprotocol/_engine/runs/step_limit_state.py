@@ -33,9 +33,13 @@ class StepWait(NamedTuple):
 class LimitState(NamedTuple):
     """The state of one queue, as a row of the query ``step_limit_state``.
 
+    There is *room* for a try if a slot is free, the rate allows a start, and the limit is not paused. The next waiting
+    tries are then *woken*, and the room is reserved until their runs ask again.
+
     Attributes:
         name: the name of the limit.
-        runs, starts, per_ms: the numbers of the limit; see `Quota`.
+        runs: how many tries may hold a slot at once; None for any number.
+        starts, per_ms: at most `starts` tries may begin within `per_ms`; None for any number.
         paused_until: the end of the limit's pause; None if it is not paused. A timer clears the value at that time.
         due_at: when the limit may next have room; None if a try must end first.
         taken: how many slots are in use.
@@ -65,8 +69,10 @@ class LimitState(NamedTuple):
 
 def step_waits_of(reader: Reader, run: RunState) -> list[StepWait]:
     """Return the waits of a run's steps, oldest first. A run whose steps have never waited causes no query."""
+    # A run whose step has waited for a limit has at least this format.
     if run.format < STEP_LIMITS or run.is_final:
         return []
+    # In SQL, a queue is called a line.
     waits = map(StepWait._make, reader.rows_for_display("step_waits_by_line", (run.key,)))
     return sorted(waits, key=lambda wait: (wait.since, wait.queue_name, wait.step))
 

@@ -2,7 +2,11 @@
 
 On PostgreSQL, a write discards the prefetched rows of its table. If each try of a batch wrote at once, the next would
 need its own round trips. So the writes are delayed, and the lookups in between are answered as if they had been made.
-`step_queue.py` explains the queues, their turns and tenants. A parameter `run` or `worker` is a key.
+`step_admission.py` creates one buffer for a transaction, and flushes it. `StepQueue` in `step_queue.py` has the rules.
+
+A try that waits for a slot has a row in ``step_waits``, and a try that holds one has a row in ``step_slots``. A waiting
+try is *woken* when it may ask again. *Tenants* are the groups of tries that take turns in a queue; a try's *turn* is
+one more than that of its tenant's last waiting try. A parameter `run` or `worker` is a key.
 """
 
 from __future__ import annotations
@@ -44,9 +48,11 @@ class StepWriteBuffer:
     def __init__(self, transaction: Transaction) -> None:
         self._transaction = transaction
         self._pending: list[tuple[str, tuple[object, ...]]] = []
+        """The query name and arguments of each write that `flush` has yet to pass on."""
         self._wait_by_step: dict[tuple[int, str], StoredWait | None] = {}
         """The buffered rows, by the key of the run and the position of the step. None stands for a deleted row."""
         self._exists_by_slot: dict[SlotKey, bool] = {}
+        """True for each slot that this buffer has stored, and False for each that it has deleted."""
         self._last_turn_by_tenant: dict[tuple[str, str], int] = {}
         """The highest turn among the buffered rows, by tenant and name of the queue."""
 
@@ -55,7 +61,7 @@ class StepWriteBuffer:
         self._pending.append((query, arguments))
 
     def flush(self) -> None:
-        """Pass the buffered writes to the transaction, in their order."""
+        """Pass the buffered writes to the transaction, in their order. The lookup methods still remember them."""
         pending, self._pending = self._pending, []
         for query, arguments in pending:
             self._transaction.execute(query, *arguments)
@@ -71,8 +77,8 @@ class StepWriteBuffer:
 
         `front_turn` is the turn at the front of the queue, below which the query does not search.
         """
-        stored: int | None = scalar(self._transaction.rows("last_turn_of_tenant", tenant, queue_name, front_turn))
-        return max(filter(None, (stored, self._last_turn_by_tenant.get((tenant, queue_name)))), default=None)
+        stored_turn: int | None = scalar(self._transaction.rows("last_turn_of_tenant", tenant, queue_name, front_turn))
+        return max(filter(None, (stored_turn, self._last_turn_by_tenant.get((tenant, queue_name)))), default=None)
 
     def put_wait(self, run: int, call: LimitedCall, tenant: str, since: int, order: QueueOrder) -> None:
         """Put a try in its queue at `order`. If the try was woken before, it is waiting again."""

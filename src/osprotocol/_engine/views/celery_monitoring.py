@@ -42,6 +42,7 @@ class ExecutingRun(NamedTuple):
 def read_workers(reader: Reader) -> dict[str, WorkerRecord]:
     """Return the live workers by their ids."""
     rows = reader.rows("celery_of_workers")
+    # `celery` is a JSON column, which is NULL for a worker without Celery.
     return {id: WorkerRecord(celery and decode(celery), stopped_at is not None) for id, celery, stopped_at in rows}
 
 
@@ -50,6 +51,7 @@ def read_executing(reader: Reader, worker_id: str, label: str) -> list[Executing
     return [
         ExecutingRun(id, {} if has_large_value(input_json) else decode(input_json), changed_at / US_PER_S)
         for id, labels, changed_at, input_json in reader.rows("executing_inputs", (worker_id,))
+        # `user` has the labels that the start gave, as opposed to the engine's own.
         if label in RunLabels.parse_or_empty(labels).user
     ]
 

@@ -2,7 +2,10 @@
 
 A *checkpoint* is a value that a step saves while it executes, so that its next try can continue from there. A stored
 checkpoint can become invalid, for example when a saga undoes the step's work. This module applies the same test as the
-runtime, so that people see only the checkpoints from which a step would really continue.
+runtime (`_runtime/replay/undone_checkpoints.py`), so that people see only those from which a step would continue.
+
+An ordinary step has one `CheckpointRow`. An agent's step may have one for each tool call, and is shown only if all of
+them are valid.
 """
 
 from __future__ import annotations
@@ -67,6 +70,7 @@ def shown_checkpoints(
     if not rows_of_newest_steps:
         return []
     backup_query = "find_setting", (restore.BACKUP_SETTING,)
+    # This only prefetches, in one round trip. `work_query` is the query that `reason_to_start_over` makes for a row.
     reader.fetch(
         [backup_query, *{work_query(run.key, row.event, row.position) for rows in rows_of_newest_steps for row in rows}]
     )
@@ -89,6 +93,7 @@ def stored_checkpoints(reader: Reader, run: RunState) -> list[CheckpointRow]:
     if run.status is RunStatus.COMPLETED:
         return []
     try:
+        # Both are event numbers: the newest event when the row was saved, and the first event of the current chapter.
         return [row for row in checkpoints_of_run(reader, run.key) if row.event >= run.chapter]
     except CorruptDatabaseError:
         return []
@@ -96,7 +101,10 @@ def stored_checkpoints(reader: Reader, run: RunState) -> list[CheckpointRow]:
 
 @reads_stored
 def _combine_rows(rows: Sequence[CheckpointRow], run: RunState) -> ShownCheckpoint:
-    """Combine the rows of one step, given newest first, into one checkpoint."""
+    """Combine the rows of one step, given newest first, into one checkpoint.
+
+    If a value is damaged, the decorator turns the error into a `CorruptDatabaseError`.
+    """
     newest = rows[0]
     value_by_call = {row.call_key: redact(decode(row.value), fully=True) for row in sorted(rows)}
     # An ordinary step has a single row, whose call key is empty.

@@ -32,7 +32,8 @@ async def follow_events(
     Args:
         readers: runs the queries.
         run_id: the id of the run; None for all runs.
-        after: the last event number to skip, or for all runs the last cursor to skip.
+        after: where to begin, exclusively. For one run, that is an event's number in the run's journal; for all runs,
+            an event's cursor, which orders the events of the whole store.
         find: returns the run with an id.
         subscribe: has an `asyncio.Event` set after each commit, and returns a function that ends the subscription.
         is_closed: returns whether the engine is closed.
@@ -41,22 +42,26 @@ async def follow_events(
         RunNotFoundError: the run does not exist, or was deleted meanwhile.
         EngineClosedError: the engine was closed while the stream waited.
     """
-    key = None if run_id is None else (await find(run_id)).key
-    cursor = EventCursor(key, after)
+    run_key = None if run_id is None else (await find(run_id)).key
+    cursor = EventCursor(run_key, after)
     committed = asyncio.Event()
     unsubscribe = subscribe(committed)
     try:
         while True:
+            # Clear before reading, so that a commit during the read ends the wait below.
             committed.clear()
+            # `cursor.read` also advances `cursor.after`. ``needs=()`` lets the read share round trips with other reads.
             events = await readers.read_small(partial(cursor.read, limit=_EVENTS_PER_READ), needs=())
             for event in events:
                 yield event
             if len(events) == _EVENTS_PER_READ:
                 await asyncio.sleep(0)  # or reading a long history would block the event loop
-            if key is not None and not events:
-                state = await readers.read_small(lambda reader: reader.load(key), needs=())
+            if run_key is not None and not events:
+                state = await readers.read_small(lambda reader: reader.load(run_key), needs=())
                 if state is None:
                     raise RunNotFoundError(run_id or "")
+                # `state.event` is the number of the run's last event, which may have been committed after the read
+                # above.
                 if state.is_final and cursor.after >= state.event:
                     return
             if not events:

@@ -1,15 +1,16 @@
 """Works out which ranges of the table ``inboxes`` to read for a list of open requests.
 
 That table indexes open requests by the names of those who may answer them, so that one person's list does not need a
-scan of all requests. The index only yields candidates, and `voter_slot_of` then checks each. Triggers maintain the
-table, so it also covers what older workers write.
+scan of all requests. `request_lists.py` asks `is_indexed`, and then reads the ranges from `inboxes_for`. They only
+yield candidates, and `voter_slot_of` then checks each. Triggers maintain the table, so it also covers what older
+workers write.
 
 A request is listed under its approvers, under those to whom it was delegated, and under `_ALL`. If it names nobody or
 is damaged, it is listed under `_ANYBODY`. Each entry exists twice: with its workflow, and with `_ANY_WORKFLOW`.
 
-Names are compared by `name_key`, which the triggers cannot compute in SQL. They store a plain ASCII name in lower case
-without spaces, and any other name as its JSON string, quotes included. This module compares each such quoted name once,
-however many requests have it.
+Names are compared in a normalized form, their *name key*, which the triggers cannot compute in SQL. They store a plain
+ASCII name in lower case without spaces (``Ann Lee`` as ``annlee``), and any other name as its JSON string, quotes
+included. This module reads all distinct *quoted names*, and computes their name keys itself.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ from osprotocol._store.directory import Query, names_of, resolve_user
 from osprotocol._values.json import decode_or
 from osprotocol.engine import RequestFilter
 
+# These two are in upper case, so they cannot be the stored name of a person.
 _ALL = "ALL"
 _ANYBODY = "ANYBODY"
 _ANY_WORKFLOW = ""
@@ -64,18 +66,21 @@ def inboxes_for(query: Query, filter: RequestFilter, now: int) -> list[Inbox]:
 
 def _names_and_workflows_of(query: Query, person: str, now: int) -> tuple[list[str], Collection[str] | None]:
     """Return the names under which the index lists a person's requests, and the person's workflows; None for all."""
-    people = [person]
-    groups: list[str] = []
+    person_names = [person]
+    group_names: list[str] = []
     allowed_workflows: Collection[str] | None = None
     user = resolve_user(query, person)
     if user is not None:
+        # ``covered_by`` returns the users who are absent at `now`, and have this user as their deputy.
         absent_users = [resolve_user(query, name) for (name,) in query("covered_by", user.name, now)]
         for represented_user in (user, *absent_users):
             if represented_user is not None:
-                people += names_of(query, represented_user)
-        groups = [GROUP + group_key(group) for group in user.groups]
+                person_names += names_of(query, represented_user)
+        # `GROUP` is the prefix that tells a group from a person among the approvers.
+        group_names = [GROUP + group_key(group) for group in user.groups]
+        # A disabled user is allowed no workflow. `user.workflows` is None for a user without a restriction.
         allowed_workflows = () if user.disabled else user.workflows
-    name_keys = {_without_spaces(key) for key in (*map(name_key, people), *groups)}
+    name_keys = {_without_spaces(key) for key in (*map(name_key, person_names), *group_names)}
     return _indexed_names(query, name_keys), allowed_workflows
 
 

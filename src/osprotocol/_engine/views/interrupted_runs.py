@@ -57,6 +57,7 @@ def _is_still_executing(state: RunState, liveness: Liveness) -> bool:
     On PostgreSQL, a killed process looks alive for a few seconds. This returns False in that case, so the user is
     asked.
     """
+    # `owner` is the key of the worker that has claimed the run. The first claim has the epoch 1.
     return state.owner is not None and state.epoch == 1 and liveness.is_surely_alive(state.owner)
 
 
@@ -69,6 +70,7 @@ def _has_input(reader: Reader, state: RunState, workflow: Workflow[..., Any], in
         return True
     try:
         stored_json = read_input(reader.rows, state.key)
+        # `read_input` returns None if the run has no stored input.
         return stored_json is not None and workflow.parameters.is_same(stored_json, state.input_digest, input_json)
     except (InvalidValueError, CorruptDatabaseError):  # the current code could not continue that run
         return False

@@ -24,6 +24,8 @@ async def read_chunks(readers: ReaderPool, run: RunState, digest: str) -> AsyncI
         ValueNotFoundError: the run has no value with this digest.
         CorruptDatabaseError: the chunks do not match the digest. This is raised after the last chunk.
     """
+    # The query ``find_use`` returns a row if the run uses this value. ``needs=()`` lets a read share round trips with
+    # other reads.
     if not await readers.read_small(lambda reader: reader.rows("find_use", (run.key, digest)), needs=()):
         raise ValueNotFoundError(run.id, digest)
     number, hasher = 0, sha256()

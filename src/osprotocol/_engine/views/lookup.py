@@ -32,6 +32,7 @@ def find_run(reader: Reader, run_id: str) -> RunState:
     """
     run = reader.find(run_id)
     if run is None and run_id:
+        # ``find_ids`` searches by prefix. `id_ending` returns nothing for a text that cannot be a short id.
         matches = tuple(match for (match,) in reader.rows("find_ids", (run_id,)))
         if not matches and (ending := id_ending(run_id)):
             matches = tuple(sorted(match for (match,) in reader.rows("find_ids_by_ending", (ending,))))
@@ -55,10 +56,12 @@ def find_each(reader: Reader, run_ids: Sequence[str], find: RunFinder) -> dict[s
 
     def find_or_error(run_id: str) -> RunState | OSProtocolError:
         try:
+            # `typed_id` accepts an id in any letter case.
             return find(reader, typed_id(run_id))
         except OSProtocolError as error:
             return error
 
+    # `read_all` calls the function for each id, and lets the calls share their round trips.
     return dict(zip(run_ids, reader.read_all(find_or_error, run_ids), strict=True))
 
 
@@ -74,6 +77,7 @@ def find_request(reader: Reader, request_id: str) -> Request:
         matches = tuple(match for (match,) in reader.rows_for_display("find_request", (request_id,)))
         if len(matches) > 1:
             raise AmbiguousRunIdError(request_id, matches)
+        # `matches` has exactly one id here, so it serves as the query's tuple of arguments.
         rows = reader.rows_for_display("request_with_run", matches) if matches else []
     for *columns, run_id, workflow in rows:  # there is at most one
         if workflow is not None:  # it is None if the request's run no longer exists

@@ -33,7 +33,9 @@ def newest_child_ids(reader: Reader, run_id: str, limit: int) -> list[str]:
 
 def _outline(row: tuple[Any, ...]) -> Outline:
     """Convert a row whose columns follow the fields of `Outline`, with the labels in place of the title."""
+    # The flags are the boolean fields of `Outline`, from `is_cancelling` on. SQLite returns them as integers.
     run_id, workflow, labels, status, started_at, *flags = row
     title = str(RunLabels.parse_or_empty(labels).title or "")
+    # `readable_datetime` is the conversion that tolerates a damaged time.
     started = None if started_at is None else readable_datetime(started_at)
     return Outline(run_id, workflow, title, status, started, *map(bool, flags))

@@ -27,7 +27,10 @@ class PageEntry(NamedTuple):
 
 
 def page_of(listed: Sequence[PageEntry], limit: int) -> Page[Any]:
-    """Return the first `limit` entries as a page, with a cursor if there are more entries."""
+    """Return the first `limit` entries as a page, with a cursor if there are more entries.
+
+    So the caller must look for at least one entry beyond `limit`, or the page counts as the last.
+    """
     next_cursor = str(listed[limit - 1].key) if len(listed) > limit else None
     return Page(items=tuple(entry.item for entry in listed[:limit]), next_cursor=next_cursor)
 

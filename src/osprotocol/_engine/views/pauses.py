@@ -1,8 +1,12 @@
 """Reads which queues and workflows are paused, and which workers a pause concerns.
 
-A pause of a queue or workflow is a stored setting that changes no run, so it only works if the workers obey it. Old
-workers, whose format is `FIRST_FORMAT`, do not know the setting. Each pause is therefore returned with a warning for
-every such worker that may execute the paused runs. `_runtime/peers.py` describes the columns of a worker's row.
+A pause of a queue or workflow is a stored setting that changes no run, so it only works if the workers obey it. Workers
+of releases up to 0.2.0, whose format is `FIRST_FORMAT`, do not know the setting. Each pause is therefore returned with
+a warning for every such worker that may execute the paused runs.
+
+A `Peer` is a worker's row; see `_runtime/peers.py`. Its column ``accepts`` has all workflows that the worker has
+*imported*. A workflow is *served* if the queue that it declares is among the worker's queues. The start of a run may
+choose another queue than the declared one.
 """
 
 from __future__ import annotations
@@ -60,7 +64,8 @@ def workers_of(reader: Reader, kind: PauseKind, name: str) -> list[Peer]:
     peers = [peer for peer in map(Peer._make, reader.rows_for_display("living_workers")) if peer.stopped_at is None]
     if kind == "workflow":
         return [peer for peer in peers if _has_workflow(peer, name)]
-    # Workers in `FIRST_FORMAT` store no queues, so the rows of other workers must say which workflows this queue has.
+    # Old releases only: workers in `FIRST_FORMAT` store no queues, so the rows of other workers must say which
+    # workflows this queue has.
     workflows_in_queue = {
         workflow
         for peer in peers
@@ -69,14 +74,15 @@ def workers_of(reader: Reader, kind: PauseKind, name: str) -> list[Peer]:
     }
 
     def is_concerned(peer: Peer) -> bool:
-        _, served = definitions_in(peer.workflows, peer.accepts)
+        _, served_definitions = definitions_in(peer.workflows, peer.accepts)
         if name in queues_in(peer.queues, peer.accepts):
             return True
         # A newer worker without a list of queues is the worker of a test, which serves all queues.
         if peer.queues is None and peer.format > FIRST_FORMAT:
             return True
         return any(
-            definition.queue == name or workflow in workflows_in_queue for workflow, definition in served.items()
+            definition.queue == name or workflow in workflows_in_queue
+            for workflow, definition in served_definitions.items()
         )
 
     return list(filter(is_concerned, peers))
@@ -87,12 +93,13 @@ def _has_workflow(peer: Peer, name: str) -> bool:
 
     Above `FIRST_FORMAT`, that is any workflow that it has imported, because a start can choose one of its queues.
     """
-    _, served = definitions_in(peer.workflows, peer.accepts)
-    return name in served or (peer.format > FIRST_FORMAT and name in imported_definitions_in(peer.accepts))
+    _, served_definitions = definitions_in(peer.workflows, peer.accepts)
+    return name in served_definitions or (peer.format > FIRST_FORMAT and name in imported_definitions_in(peer.accepts))
 
 
 def find_paused_run(reader: Reader, run: RunState) -> PausedRun | None:
     """Return the run or nearest ancestor whose queue or workflow is paused, with that pause; otherwise None."""
     if not (pauses := stored_pauses(reader)):
         return None
+    # The two functions load an ancestor by its key, and return the queue that a workflow declares.
     return pauses.find_paused(run, reader.load, declared_queues(reader.rows_for_display("living_workers")).get)

@@ -1,7 +1,10 @@
 """Selects the runs that a prune considers, and counts those that it has left, for `_engine/pruning.py`.
 
-Whether a selected run may really be deleted is decided by `_engine/runs/retention_plan.py`. In the SQL, ``r`` is the
-table of runs, and every value from a caller is bound as a parameter.
+A prune calls `last_prunable_key` once, then `prunable_keys` for each batch, and finally `count_and_ids` for its report.
+Whether a selected run may really be deleted is decided by `_engine/runs/retention_plan.py`.
+
+In the SQL, ``r`` is the table of runs. `conditions` turns a filter into a list of SQL conditions and their parameters,
+so no value from a user becomes part of the text.
 """
 
 from __future__ import annotations
@@ -19,10 +22,11 @@ def last_prunable_key(reader: Reader, filter: Filter) -> int:
     that ended in the filter's period, and the ended children of runs that have several chapters.
     """
     roots_sql, values = ended_keys_query(filter)
-    # The sum keeps the planner from walking the primary key.
-    last_root = reader.rows(f"SELECT coalesce(max(key + 0), 0) FROM ({roots_sql}) e", values)  # noqa: S608 - fixed
+    # ``key + 0`` keeps the planner from finding the maximum by walking the primary key instead of the index.
+    last_root_rows = reader.rows(f"SELECT coalesce(max(key + 0), 0) FROM ({roots_sql}) e", values)  # noqa: S608 - fixed
+    # The last parameter of that query is the filter's `ended_before`.
     *_, period_end = values
-    return int(max(scalar(last_root, 0), scalar(reader.query("last_child_of_chapters", period_end))))
+    return int(max(scalar(last_root_rows, 0), scalar(reader.query("last_child_of_chapters", period_end))))
 
 
 def prunable_keys(
@@ -55,8 +59,10 @@ def count_and_ids(reader: Reader, filter: Filter, dialect: Dialect, also: str, l
     `also` is inserted into the query as text, so it must never contain user input.
     """
     where, values = conditions(filter, dialect)
+    # If an index covers the filter, narrow the scan to the runs that the index lists.
     if keys_query := candidate_keys_query(filter):
         where, values = [*where, f"r.key IN ({keys_query.sql})"], values + keys_query.values
     sql = f"SELECT count(*) OVER (), r.id FROM runs r WHERE {' AND '.join((also, *where))} ORDER BY r.key LIMIT {limit}"  # noqa: S608
     rows = reader.rows_for_display(sql, values)
+    # Every row begins with the total count, which the limit does not affect. Without rows, the count is 0.
     return scalar(rows, 0), [run_id for _, run_id in rows]

@@ -39,11 +39,14 @@ class ScheduleDetails(NamedTuple):
 
 def read_schedule_details(reader: Reader, now: int) -> dict[str, ScheduleDetails]:
     """Return the details of all schedules, by name."""
+    # This only prefetches the next two queries, in one round trip.
     reader.fetch([("all_schedules", ()), ("all_unfinished_scheduled_runs", ())])
     schedules = [Schedule._make(row) for row in reader.rows("all_schedules")]
     unfinished_by_schedule = defaultdict[str | None, list[UnfinishedRun]](list)
     for run in map(UnfinishedRun._make, reader.rows("all_unfinished_scheduled_runs")):
+        # A scheduled run has the name of its schedule in a label.
         unfinished_by_schedule[RunLabels.parse_or_empty(run.labels).user.get(SCHEDULE_LABEL)].append(run)
+    # `schedule.run` is the id of the schedule's last run.
     last_ids = [schedule.run for schedule in schedules if schedule.run is not None]
     last_states = map(run_of_row, reader.rows_for_display("runs_among", (encode(last_ids),)))
     run_by_id = {state.id: _snapshot(state) for state in last_states}
@@ -68,6 +71,7 @@ def _snapshot(state: RunState) -> RunSnapshot:
 
 
 def _is_startable(schedule: Schedule, now: int) -> bool:
+    """Return whether a trigger would work here: it needs an instant for its run, and the workflow's code."""
     try:
         next(ticks_for_trigger(schedule, now))
     except Exception:  # noqa: BLE001 - a rule that cannot be computed here is reported as the schedule's problem

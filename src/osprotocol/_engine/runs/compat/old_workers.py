@@ -30,19 +30,23 @@ _newer_declared_options = attrgetter(*NEWER_OPTIONS.keys() - {"queue"})
 
 def format_of_start(workflow: Workflow[..., Any], data: bytes, options: RunOptions) -> int:
     """Return the lowest format that keeps a new run from workers that would misread its input or ignore an option."""
+    # `data` is the JSON of the input. Only its type metadata, if any, can require a newer format.
     format = format_of(data) if has_metadata(data) else FIRST_FORMAT
+    # The two tuples are concatenated. An option counts as used if its value is truthy.
     has_newer_option = any(_newer_start_options(options) + _newer_declared_options(workflow.options))
+    # `_keep_ms` is the workflow's own retention time, the option ``keep``.
     if has_newer_option or workflow._keep_ms is not None:
         return max(format, STABLE_REPLAY)
     return format
 
 
 def correct_readiness(transaction: Transaction, run: RunState) -> None:
-    """Correct the row of a run that is stored as ready although something holds it.
+    """Correct the row of a run that is stored as ready although something, such as a pause, holds it.
 
     An older release treats every cancelled run that has yet to clean up as ready.
     """
     transaction.apply(run.key, c.Note("run.status"))  # any event makes `decide` derive the readiness again
+    # If a later claim in this commit fails, `Claimer.claim` drops all staged changes. This change must stay.
     transaction.keep_staged()
 
 
@@ -52,6 +56,7 @@ def hold_overlooked_poison(transaction: Transaction, run: RunState) -> bool:
     Such a *poison* run is normally held when its worker dies. But a release up to 0.2.0 may have recovered it, and
     cannot read the crash count of a run in a later format.
     """
+    # `deaths` counts the workers in a row that died while executing the run. A run with a cancel is never held here.
     if run.deaths < limits.DEATHS_BEFORE_POISON or run.cancel != "none":
         return False
     transaction.apply(run.key, poison_request(transaction.next_request_key(), run.deaths))

@@ -1,9 +1,12 @@
-"""Matches a start with the runs of releases up to 0.3.0, which wrote sets to JSON without sorting them.
+"""Old releases only: matches a start with the runs of releases up to 0.3.0, which did not sort sets in JSON.
 
-If the arguments or the key of a limit contain a set, such a run may have other JSON for an equal value. A repeated
-start with the same idempotency key would then be rejected as a conflict, and runs with the same key would get two
-queues and exceed their limit. So a start also carries the *former*, unsorted spellings, in `Start.former_input` and
-`Start.former_line`. The latter is the name of a limit's queue.
+If the arguments or the key of a limit contain a set, such a run may have other JSON for an equal value. So
+`_engine/runs/start.py` gives a start the *former*, unsorted spellings too:
+
+- `Start.former_input` is the JSON of the arguments. Without it, a repeated start with the same idempotency key would be
+  rejected as a conflict; see `is_former_digest`.
+- `Start.former_line` is the name of the queue in which the run waits under its limit; `Start.line` is the present name.
+  Without it, runs with equal limit keys would get two queues and exceed their limit; see `with_queue_in_use`.
 """
 
 from __future__ import annotations
@@ -21,6 +24,7 @@ from osprotocol.workflow import Workflow
 
 def former_input(data: bytes) -> bytes | None:
     """Return the JSON of the arguments with unsorted sets; None if sorting has changed nothing."""
+    # The codec returns this subclass of bytes only if sorting has changed the order of a set.
     return data.unsorted_json if type(data) is ReorderedJson else None
 
 
@@ -30,6 +34,7 @@ def former_queue(queue: str, workflow: Workflow[..., Any], data: bytes, limit: L
     This is needed only for a limit that is passed with the start. For a workflow's declared limit, workers move the
     older runs to the new queue.
     """
+    # The name of a queue contains the limit's key, in which a set is written with braces.
     may_have_set = "{" in queue
     return call_without_sorting(admission.queue_of, workflow, unsorted_json_of(data), limit) if may_have_set else None
 
