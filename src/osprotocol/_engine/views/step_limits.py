@@ -1,8 +1,12 @@
 """Describes the steps that wait for a limit, for the snapshots of runs and the health of queues.
 
 A step can have a limit on its concurrency or rate. Tries that may not begin yet wait in a queue, of which there is one
-for each limit and *key* (for example, for each customer). The stored name of such a queue is `line`: a JSON list whose
-second item is the limit's name. People are shown one entry for each limit, however many keys and tries it has.
+for each limit and *key* (for example, for each customer). People are shown one entry for each limit, however many keys
+and tries it has.
+
+For one run, `snapshots.py` calls `limit_waits_of`, and passes the result to `wire_wait` and
+`describe_abandoned_threads`. For a *worker queue*, from which workers take runs, `queues.py` calls
+`summarize_queued_steps`.
 """
 
 from __future__ import annotations
@@ -30,7 +34,7 @@ class LimitWait(NamedTuple):
 
 
 class QueuedSteps(NamedTuple):
-    """The tries that wait for one limit and key, in the runs of one workflow and queue of workers.
+    """The tries that wait for one limit and key, in the runs of one workflow and worker queue.
 
     Attributes:
         steps: how many tries wait.
@@ -52,12 +56,14 @@ def limit_waits_of(reader: Reader, run: RunState) -> list[LimitWait]:
     if not waits:
         return []
     retry = current_retry_of(run)
+    # `retry.last` is the last failed try. Its `step` is None if the whole run is being retried.
     retried_step = None if retry is None else retry.last.step
     wait_by_limit: dict[str, StepWait] = {}
     # The waits are oldest first, and the sort is stable, so it only moves the retried step to the front.
     for wait in sorted(waits, key=lambda wait: wait.step != retried_step):
-        _, name, _ = decode(wait.queue_name)
-        wait_by_limit.setdefault(name, wait)
+        # The name of a queue is a JSON list, whose second item is the name of the limit.
+        _, limit_name, _ = decode(wait.queue_name)
+        wait_by_limit.setdefault(limit_name, wait)
     waits_with_state = ((wait, limit_state(reader, wait.queue_name)) for wait in wait_by_limit.values())
     return [LimitWait(wait, limit) for wait, limit in waits_with_state if limit is not None]
 
@@ -77,7 +83,7 @@ def wire_wait(limit_wait: LimitWait) -> Waiting:
 
 
 def describe_abandoned_threads(reader: Reader, waits: Sequence[LimitWait]) -> str | None:
-    """Explain that a run is stuck because abandoned threads have all slots of one of its limits; otherwise return None.
+    """Return a run's `stuck` text if abandoned threads have all slots of one of its limits; otherwise None.
 
     A thread cannot be interrupted. When its step is given up, for example after a timeout, the thread keeps its slot
     until it returns.
@@ -107,6 +113,7 @@ def summarize_queued_steps(queued: Sequence[QueuedSteps], now: int) -> tuple[Lim
 def _merge_groups(groups: Sequence[QueuedSteps], now: int) -> LimitedSteps:
     """Merge groups that have the same limit and the same reason to wait."""
     since = min(group.since for group in groups)
+    # 0 stands for a queue that is not paused.
     until = max(group.limit.paused_until or 0 for group in groups)
     return LimitedSteps(
         limit=groups[0].limit.name,

@@ -1,9 +1,14 @@
 """Reads one page of a run's operations without decoding the run's whole journal.
 
-`steps.py` builds a *record* for each operation by applying every event in order, which is too slow for a long run. A
-page instead has the operations that began in one range of events. Their records are built from that range, and from
-only those earlier and later events that can affect them. The cursor of a page is the number of the last event in its
-range.
+`StepRecords` in `steps.py` builds a *record* for each operation by applying every event in order, which is too slow for
+a long run. A page instead has the operations that began in one range of events. `step_page` works in three stages:
+
+1. `_find_range` reads events until they mention enough operations. The number of the last event is the page's cursor.
+2. `_current_records` builds the records anew, from the range and only those earlier and later events that can affect
+   them. The earlier ones reveal which operations began before the range, and the later ones how the others ended.
+3. The checkpoints are added, and on the last page the records that have no events.
+
+`run.chapter` is the number of the first event of the current chapter, and `run.event` that of the run's last event.
 """
 
 from __future__ import annotations
@@ -30,7 +35,10 @@ _EVENTS = (
     "SELECT number, at, type, status, position, name, digest, started_at, value, title FROM journal "
     "WHERE run = ? AND number > ? AND number <= ? AND ({}) ORDER BY number LIMIT ?"
 )
-"""Selects a run's events in a range of numbers. The braces take a further condition."""
+"""Selects a run's events in a range of numbers. The braces take a further condition.
+
+The parameters are the run's key, the number before the range, its last number, those of the condition, and the limit.
+"""
 _EVENTS_AT_ONCE = 200
 """How many of the events after a page's range are read at a time."""
 _EVENTS_THAT_CREATE_OR_REMOVE = frozenset((STEPS_RUNNING, *SET_ASIDE_EVENTS))
@@ -130,29 +138,39 @@ def _current_records(reader: Reader, run: RunState, page_range: _PageRange) -> l
         sql = _EVENTS.format(f"{one_of('position', positions)} OR {one_of('type', types)}")
         return reader.rows_for_display(sql, (run.key, start, end, *positions, *types, max_rows))
 
-    # A record that has ended can only change if a retry or fork sets it aside. That cannot have happened while a run
-    # without an origin is in its first attempt.
+    # A record that has ended can only change if a retry or fork sets it aside. That cannot have happened during the
+    # first attempt of a run that is itself no retry or fork (it has no `origin`). `attempt_at` is None between
+    # attempts.
     may_be_set_aside = run.attempt > 1 or run.attempt_at is None or run.origin is not None
-    steps = _NumberedStepRecords()
+    step_records = _NumberedStepRecords()
+    # Begin with the related events before the range, and the range itself. Then read later events in batches, for as
+    # long as they can change a record of the page.
     rows = related_rows(_EVENTS_THAT_CREATE_OR_REMOVE, run.chapter - 1, page_range.after, ALL_ROWS) + page_range.rows
-    read_through = page_range.last
+    last_read_number = page_range.last
     while rows:
         for row in rows:
-            read_through = steps.read_row(row)
-        if any(record.ended_at is None for record in steps.begun_in(page_range)):
+            last_read_number = step_records.read_row(row)
+        if any(record.ended_at is None for record in step_records.begun_in(page_range)):
             # The events in `STEPS_OVER` interrupt whatever is still running.
-            rows = related_rows({*_EVENTS_THAT_CREATE_OR_REMOVE, *STEPS_OVER}, read_through, run.event, _EVENTS_AT_ONCE)
+            rows = related_rows(
+                {*_EVENTS_THAT_CREATE_OR_REMOVE, *STEPS_OVER}, last_read_number, run.event, _EVENTS_AT_ONCE
+            )
         elif may_be_set_aside:
-            rows = related_rows(SET_ASIDE_EVENTS, read_through, run.event, _EVENTS_AT_ONCE)
+            rows = related_rows(SET_ASIDE_EVENTS, last_read_number, run.event, _EVENTS_AT_ONCE)
         else:
             break
-    return steps.begun_in(page_range)
+    return step_records.begun_in(page_range)
 
 
 def _with_their_checkpoints(reader: Reader, run: RunState, records: list[StepRecord]) -> list[StepRecord]:
     """Return the records with their checkpoints. Only the checkpoints of steps that have not completed are checked."""
-    unfinished = {record.key for record in records if record.status != "completed"}
-    return with_checkpoints(records, shown_checkpoints(reader, run, unfinished.__contains__)) if unfinished else records
+    # A record's `key` is the position of its operation.
+    unfinished_positions = {record.key for record in records if record.status != "completed"}
+    return (
+        with_checkpoints(records, shown_checkpoints(reader, run, unfinished_positions.__contains__))
+        if unfinished_positions
+        else records
+    )
 
 
 def _unrecorded(reader: Reader, run: RunState) -> list[StepRecord]:
@@ -160,5 +178,6 @@ def _unrecorded(reader: Reader, run: RunState) -> list[StepRecord]:
 
     Finding them takes the whole journal, so that is read only if the run has checkpoints or may have used a saga.
     """
+    # A run that has used a saga has at least the format `SAGAS`.
     may_have_some = run.format >= SAGAS or bool(stored_checkpoints(reader, run))
     return read_steps(reader, run).unrecorded() if may_have_some else []

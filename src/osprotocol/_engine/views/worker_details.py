@@ -44,7 +44,9 @@ def read_worker_details(reader: Reader) -> dict[str, WorkerDetails]:
     details_by_worker = {}
     for row in reader.rows_for_display("worker_details", (limits.PAGE_SIZE,)):
         worker_id, workflows, accepts, capacity, stopped_at, ended_at = row
-        _, served = definitions_in(workflows, accepts)  # the first releases store only these definitions
+        # Old releases only: a row may lack ``accepts``, which lists all imported workflows. `served` then has
+        # stand-ins.
+        _, served = definitions_in(workflows, accepts)
         details_by_worker[worker_id] = WorkerDetails(
             definition_by_workflow=served | imported_definitions_in(accepts),
             capacity=WorkerCapacity.parse(capacity),
@@ -57,5 +59,8 @@ def read_worker_details(reader: Reader) -> dict[str, WorkerDetails]:
 def owned_run_ids(reader: Reader, worker_id: str, is_visible: Callable[[str], bool]) -> list[str]:
     """Return the ids of the visible runs that a worker owns: executing runs first, and each group oldest first."""
     rows = reader.rows_for_display("runs_of_worker", (worker_id,))
-    in_order = sorted((not is_executing, key, run_id) for key, run_id, name, is_executing in rows if is_visible(name))
+    # False sorts first, and older runs have lower keys.
+    in_order = sorted(
+        (not is_executing, run_key, run_id) for run_key, run_id, workflow, is_executing in rows if is_visible(workflow)
+    )
     return [run_id for _, _, run_id in in_order]

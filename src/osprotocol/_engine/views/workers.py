@@ -1,8 +1,12 @@
 """Converts workers to their wire form, diagnoses their problems, and finds out whether a run has a worker.
 
-Everything here comes from the rows in which workers advertise their workflows and queues; see `_runtime/peers.py`. A
-worker *serves* a queue if it takes runs from it. An *abandoned thread* still executes a step that was given up, for
-example after a timeout.
+Everything here comes from the rows in which workers advertise their workflows and queues; see `_runtime/peers.py`. The
+JSON column ``accepts`` has all workflows that a worker has imported, and ``workflows`` the *selected* ones: those that
+it was started for and whose queue it serves.
+
+A worker *serves* a queue if it takes runs from it. A run is in the queue that its start *chose*, or else in the one
+that its workflow *declares*. An *abandoned thread* still executes a step that was given up, for example after a
+timeout.
 """
 
 from __future__ import annotations
@@ -36,6 +40,7 @@ def unserved_queue(reader: Reader, run: RunState) -> str | None:
     """
     if run.queue is not None:
         return run.queue
+    # The query returns the oldest worker first.
     peers = map(Peer._make, reversed(reader.rows_for_display("living_workers")))
     definitions = [
         definition
@@ -61,7 +66,8 @@ def worker_info(row: tuple[Any, ...], now: int, is_alive: Callable[[int], bool])
     """Return a row of the query ``all_workers`` in its wire form.
 
     The row of a dead worker says "alive" until another worker notices, so `is_alive` is also called with the worker's
-    key.
+    key. In the row, `seen_at` is the last heartbeat, and `stopped_at` the beginning of a shutdown. `holds_since` is the
+    earliest time at which a run that the worker holds last changed; None if it holds none.
     """
     (
         key,
@@ -82,9 +88,10 @@ def worker_info(row: tuple[Any, ...], now: int, is_alive: Callable[[int], bool])
         status = "dead" if stopped_at is None else "stopped"
     queue_names, selected, child_workflows = _sorted_names(workflows, accepts, queues)
     is_working = status == "alive" and stopped_at is None
-    # A worker of an earlier release leaves the count of abandoned threads empty, and sends no heartbeats while it is
+    # Old releases only: such a worker leaves the count of abandoned threads empty, and sends no heartbeats while it is
     # idle.
     is_silent_by_design = abandoned_threads is None and not run_count
+    # This is None unless the heartbeat is overdue, which shows that the worker's event loop is blocked.
     blocked_since = silent_since(seen_at, holds_since, now) if is_working and not is_silent_by_design else None
     abandoned_threads = (abandoned_threads or 0) if status == "alive" else 0
     return WorkerInfo(

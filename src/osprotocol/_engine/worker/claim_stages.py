@@ -1,7 +1,11 @@
 """The stages of claiming a single run that depend only on the run and its workflow, and not on the worker's state.
 
-`Claimer` chooses the runs, and `Claimer.claim` calls these functions for each of them. Their `workflow` is this
-process's definition of the run's workflow, or None if the process has none.
+`Claimer.claim` in `claimer.py` calls them for each run that it has chosen, in this order: `short_journal`;
+`is_other_version`, to see whether another worker should get the run; `requeue_if_limited`; and `record_claim`. If a
+stage fails because the run is damaged, the claimer quarantines the run.
+
+`workflow` is this process's definition of the run's workflow, or None if the process has none. A *version* is the one
+that a workflow declares; a run keeps the version with which it started, or None.
 """
 
 from __future__ import annotations
@@ -19,6 +23,7 @@ from osprotocol.workflow import Workflow
 
 def short_journal(transaction: Transaction, run: RunState) -> list[Event]:
     """Return a run's validated journal, or an empty list if it is so long that it must be read after the commit."""
+    # Both are event numbers: the run's last event, and the first event of its current chapter.
     if run.event - run.chapter >= SHORT_JOURNAL_EVENTS:
         return []
     events = transaction.journal(run.key)
@@ -43,7 +48,10 @@ def is_other_version(run: RunState, workflow: Workflow[..., Any] | None) -> bool
 def record_claim(
     transaction: Transaction, owner: int, run: RunState, workflow: Workflow[..., Any] | None, events: list[Event]
 ) -> Decision:
-    """Apply the claim, and note in the run's log if the run moves to another version. `events` are its journal."""
+    """Apply the claim, and note in the run's log if the run moves to another version.
+
+    `owner` is the key of this worker, and `events` are the result of `short_journal`.
+    """
     if workflow is None:
         return transaction.apply(run.key, c.Claim(owner))
     decision = transaction.apply(

@@ -25,9 +25,14 @@ _PROBATION_S = 1.0
 class CrashSuspects:
     """Limits how many crash suspects execute at once.
 
-    Runs that were in one crash start one at a time, and the limit doubles with each run that survives its probation.
-    Prime suspects, which were in two or more, execute strictly one at a time, so that no run is held as poison merely
-    for executing beside the cause.
+    A run that was in one crash is on *probation* for its first `_PROBATION_S`. Such runs start one at a time, and the
+    limit doubles with each run that is still executing at the end of its probation. *Prime suspects*, which were in two
+    or more crashes, never start beside another prime suspect or a run on probation, so that no run is held as poison
+    merely for executing beside the cause.
+
+    `Claimer` calls `slots_by_deaths` before it searches for suspects, `on_started` for each suspect that it has
+    claimed, and `on_stopped` for any run that frees its slot. *Clearing* a suspect only affects this object, and not
+    `RunState.deaths`.
 
     Args:
         on_slot: called when another suspect may start.
@@ -37,6 +42,7 @@ class CrashSuspects:
         self._loop = loop
         self._on_slot = on_slot
         self._on_probation: set[int] = set()
+        """The keys of the runs that are on probation."""
         self._max_on_probation = 1
         """How many suspects may be on probation at once."""
         self._prime_suspect_key: int | None = None
@@ -71,4 +77,5 @@ class CrashSuspects:
         """Clear a suspect that is still executing after its probation, and let twice as many start."""
         if key in self._on_probation:
             self._max_on_probation *= 2
+            # The run keeps executing, but no longer counts against the limit.
             self.on_stopped(key)

@@ -23,7 +23,8 @@ class EarlierRunsWarning:
     """Logs one warning when the worker continues an earlier run other than the script's own.
 
     It observes the claims, by wrapping `Worker.make_attempt`. A list of unfinished runs would miss those that end at
-    once, or that wake up later.
+    once, or that wake up later. `connect.py` creates it before it starts the script's own run, and then calls
+    `set_own_run`. No warning is logged before that call, because any claimed run might be the script's own.
     """
 
     def __init__(self, worker: Worker) -> None:
@@ -41,11 +42,12 @@ class EarlierRunsWarning:
         self._warn()
 
     def _on_claim(self, worker: Worker, workflow: Workflow[..., Any], state: RunState, history: History) -> Attempt:
-        """Create an attempt, and note the top-level run above it if its run began before this script."""
+        """Create an attempt. If the claimed run is from before this script, note its top-level run and maybe warn."""
         # The first claim has the epoch 1. A child run shows that its top-level run has begun.
         has_begun = state.epoch > 1 or state.parent is not None
         if has_begun and state.created_at < self._started_at:
             with worker.errors.guard("cannot tell which earlier run continues"):
+                # The ancestors come nearest first, so the last item is the top-level run.
                 root = [state, *ancestors(state, worker.store.loop_reader.load)][-1]
                 self._workflow_by_run[root.id] = root.workflow
                 self._warn()
@@ -57,15 +59,15 @@ class EarlierRunsWarning:
         if self._own_id is None or not other_ids:
             return
         self._worker.make_attempt = self._make_attempt
-        first = f"{other_ids[0]} of workflow {self._workflow_by_run[other_ids[0]]!r}"
-        runs = (
-            f"1 unfinished run, {first}"
+        first_run_text = f"{other_ids[0]} of workflow {self._workflow_by_run[other_ids[0]]!r}"
+        runs_text = (
+            f"1 unfinished run, {first_run_text}"
             if len(other_ids) == 1
-            else f"{len(other_ids)} unfinished runs, such as {first}"
+            else f"{len(other_ids)} unfinished runs, such as {first_run_text}"
         )
         _log.warning(
             "also continuing %s; to let a repeated script continue its run instead of starting another, "
             "start it with with_options(key=...); to end an earlier run: osp cancel %s",
-            runs,
+            runs_text,
             other_ids[0],
         )

@@ -5,9 +5,10 @@ workers do not coordinate. Each run that becomes ready gives every worker one *c
 many credits as there are workers that could have claimed it. With three workers and twelve runs, each worker gets
 twelve credits, pays three for a run, and so claims four.
 
-The cost is refunded when the run ends or only waits, so quick runs are never delayed. A worker without credit *waits*
-for the others to claim their share. If runs are still ready after the wait, the others must be full or unresponsive. So
-the worker gets the batch's credit once more, and twice as much after each further wait: 12, then 24, then 48.
+Runs that become ready at about the same time are a *batch*. The cost is refunded when a run frees its slot, so quick
+runs are never delayed. A worker without credit *waits* for the others to claim their share. If runs are still ready
+after the wait, the others must be full or unresponsive. So the worker gets the batch's credit once more, and twice as
+much after each further wait: 12, then 24, then 48.
 
 Too much credit only spreads the runs unevenly. Too little delays them, so every wait ends with a positive credit.
 """
@@ -58,10 +59,11 @@ class FairShare:
         self._credit_after_wait = 0.0
         """The credit that the end of the next wait adds. At first, that is all that the current batch was granted."""
         self._paid_by_run: dict[int, int] = {}
-        """The cost to refund for each claimed run, by run key."""
+        """The cost to refund for each claimed run of the current batch, by run key."""
         self._batch_began_s = -inf
         """The loop time at which the current batch began."""
         self._wait_s = _FIRST_WAIT_S
+        """The length of the next wait."""
         self._wait_timer: asyncio.TimerHandle | None = None
         """The timer that ends the wait; None while this worker is not waiting."""
 
@@ -116,7 +118,10 @@ class FairShare:
             self._credit -= cost
 
     def refund(self, key: int) -> bool:
-        """Refund the cost of a run that has ended or only waits. Return whether the worker should search again."""
+        """Refund the cost of a run that has freed its slot. Return whether the worker should search again.
+
+        A search is due if credit came back during a wait, because the runs that were left to others may still be ready.
+        """
         cost = self._paid_by_run.pop(key, 0)
         self._credit += cost
         return cost > 0 and self._wait_timer is not None
@@ -158,13 +163,15 @@ def _lanes_of(peer: Peer, own_selection: Collection[str] | None, own_queues: Col
     `_runtime/peers.py` explains the columns of a peer's row, and which runs a worker executes.
     """
     peer_selection, served_definitions = definitions_in(peer.workflows, peer.accepts)
-    lanes = peer_selection
+    shared_lanes = peer_selection
     # A worker also executes the child runs of the workflows that it has selected. So if both have selected the same
     # workflow, any other workflow that the peer serves may be a child that either could claim.
     if own_selection is not None and not peer_selection.isdisjoint(own_selection):
-        lanes |= served_definitions.keys() - own_selection
+        shared_lanes |= served_definitions.keys() - own_selection
     own_workflows = known_workflows().copy()  # Another thread may define a workflow meanwhile.
+    # A start can put any imported workflow in a queue. So both workers compete in their common queues, provided that
+    # they have imported at least one common workflow.
     has_common_workflow = not imported_definitions_in(peer.accepts).keys().isdisjoint(own_workflows)
     if has_common_workflow:
-        lanes |= queues_in(peer.queues, peer.accepts).intersection(own_queues)
-    return lanes
+        shared_lanes |= queues_in(peer.queues, peer.accepts).intersection(own_queues)
+    return shared_lanes

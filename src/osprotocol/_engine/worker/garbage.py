@@ -1,7 +1,8 @@
 """Makes Python's garbage collector run less often while a worker drains a backlog of quick runs.
 
-The objects of quick runs are freed within a commit or two, so collections during that time find nothing. The threshold
-applies to the whole process, so the engine uses this only in processes of `osp`.
+The objects of quick runs are freed within a commit or two, so collections during that time find nothing. The engine
+calls `GcThresholdTuner.on_commit` after each commit, but only in processes of `osp`, because the threshold applies to
+the whole process.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ import gc
 _MANY_CLAIMS = 16
 """A commit that claims at least this many runs indicates a backlog."""
 _BACKLOG_THRESHOLD = 20_000
+"""How many more allocations than deallocations start a collection during a backlog; see `gc.set_threshold`."""
 
 
 class GcThresholdTuner:

@@ -1,8 +1,11 @@
 """Deletes the streamed parts of workers that stopped or died before they could do so themselves.
 
-Parts are the live output of a step. They stay for `ENDED_PARTS_MS` after the step, so that readers can finish, and then
-their worker deletes them. A *leftover* is the range of rows that a run's finished claims still have. `Membership` calls
-the periodic sweep, on the oldest worker only.
+Parts are the live output of a step, stored in rows whose numbers ascend within a run. They stay for `ENDED_PARTS_MS`
+after the step, so that readers can finish, and then their worker deletes them. A *leftover* is the range of rows, from
+`first` to `last`, that a run's finished claims still have.
+
+`Membership` calls `begin` when the worker registers. It then calls `check` periodically, on the oldest live worker
+only.
 """
 
 from __future__ import annotations
@@ -16,13 +19,18 @@ from osprotocol._store.transaction import Transaction
 
 
 class LeftoverParts:
-    """Sweeps leftover parts. Parts have no timestamp, so each sweep deletes those that the previous sweep saw."""
+    """Sweeps leftover parts.
+
+    Parts have no timestamp, so each sweep deletes those that the previous sweep saw, which are at least
+    `ENDED_PARTS_MS` old.
+    """
 
     def __init__(self, worker: Worker) -> None:
         self._worker = worker
         self._last_seen_by_run: dict[int, int] = {}
         """The number of the last leftover row that the previous sweep saw, by run key."""
         self._swept_s = loop_s(worker.loop)
+        """The loop time of the last sweep, or of the registration."""
 
     def begin(self, transaction: Transaction) -> None:
         """Note the leftovers that exist when this worker registers, so that its first sweep can delete them."""
@@ -46,6 +54,7 @@ class LeftoverParts:
             # Rows after `last_seen` are newer than the previous sweep, and stay. The default of 0 keeps all rows.
             last_seen = self._last_seen_by_run.get(leftover.run, 0)
             if leftover.first <= last_seen:
+                # None selects all steps of the run. The rows up to and including `last_seen` are deleted.
                 deletions.append(Deletion(leftover.run, None, last_seen))
         expired_parts.delete_parts(transaction, deletions)
         return {leftover.run: leftover.last for leftover in leftovers}

@@ -1,7 +1,8 @@
 """Enters the user's lifespans when a worker starts, and leaves them when it stops.
 
 A *lifespan* is a context manager, sync or async, that sets up something that steps need, such as a connection pool. The
-registered lifespans are entered in the order of their definition, and left in reverse.
+registered lifespans are entered in the order of their definition, and left in reverse. In the code, `lifespans` is
+their registry, `_definition/lifespans.py`.
 """
 
 from __future__ import annotations
@@ -35,6 +36,7 @@ class Lifespans:
             except asyncio.CancelledError:
                 await cancel_all(self._task)
                 raise
+        # While this set is not empty, defining another lifespan logs a warning that it comes too late.
         lifespans.started_workers.add(self)
 
     async def leave(self) -> None:
@@ -51,7 +53,7 @@ class Lifespans:
         leaving, and any error after `entered` was resolved, are only logged. If this task is cancelled before all were
         entered, `entered` is cancelled too.
         """
-        name = ""  # the lifespan that is being entered
+        name = ""  # the lifespan that is being entered, which the log blames for any `failure`
         failure: Exception | None = None  # the error that keeps the worker from starting
         try:
             async with AsyncExitStack() as stack:

@@ -2,7 +2,11 @@
 
 During a deploy, old and new code may declare different limits or schedules for a workflow. The workers must agree on
 one declaration, or they would undo each other's changes. The newest code among the live workers decides. Code is as old
-as the first worker that had it, so an old worker that restarts changes nothing.
+as the first worker that had it, so an old worker that restarts changes nothing: if workers join with the code A, B and
+then A again, B decides for as long as a worker with B is alive.
+
+`deployed_limits.py` and `declared_schedules.py` apply this rule. A *code* is a string that identifies a version of a
+workflow.
 """
 
 from __future__ import annotations

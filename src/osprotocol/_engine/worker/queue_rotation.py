@@ -14,8 +14,9 @@ from osprotocol.workflow import known_workflows
 class QueueRotation:
     """Orders queues by how long ago they were served, so that the first run of an idle queue is next.
 
-    There is a separate order for each set of full pools (threads, processes). With a single order, a queue's async runs
-    would use up its turns while all threads are busy, and its sync tasks would never get a turn.
+    A sync task needs room in a *pool*, of threads or of processes, and a search skips the workflows whose pool is full.
+    There is a separate order for each set of full pools. With a single order, a queue's async runs would use up its
+    turns while all threads are busy, and its sync tasks would never get a turn.
     """
 
     def __init__(self, queues: Collection[str]) -> None:
@@ -26,8 +27,13 @@ class QueueRotation:
         both."""
 
     def begin_search(self, skipped_workflows: Collection[str]) -> list[str]:
-        """Return the order of the queues for a search that skips these workflows because their pools are full."""
+        """Select and return the order of the queues for a search.
+
+        `skipped_workflows` names workflows that the search skips for lack of room. They only serve to identify the full
+        pools, so one for each pool is enough.
+        """
         workflows = known_workflows()
+        # `_pool` names the pool that the workflow needs; it is None if the workflow needs none.
         full_pools = frozenset(workflows[name]._pool for name in skipped_workflows if name in workflows)
         self._order = self._order_by_full_pools.setdefault(full_pools, self._queues.copy())
         return self._order.copy()

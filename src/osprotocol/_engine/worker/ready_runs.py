@@ -1,8 +1,12 @@
 """The search for ready runs: where a worker searches, and the queries that find the oldest runs there.
 
-The database indexes ready runs by *lane*. A run's lane is its workflow, together with the queue if its start chose one.
-A run whose start chose no queue is in the queue that its workflow declares, which only the workers' code knows.
-`Claimer` narrows its `Lanes` to those that it can use now, and then runs a `ReadyRunSearch`.
+A run is in the queue that its start *chose*, or else in the one that its workflow *declares*, which only the workers'
+code knows. The database therefore indexes ready runs by *lane*: the workflow, together with the chosen queue if there
+is one.
+
+`Claimer` builds its lanes with `Lanes.of_queues`, narrows them to those that it can use now, and then runs a
+`ReadyRunSearch`. The lanes of a workflow can be costly: `fair_share.py` charges *credit* for runs that other workers
+could claim too.
 """
 
 from __future__ import annotations
@@ -30,7 +34,7 @@ class Lanes(NamedTuple):
         workflows: the workflows to find among the runs whose start chose no queue.
         queues: the chosen queues to search; None for all.
         workflows_in_queues: the workflows to find in those queues.
-        declared_queues: a JSON object with the queue that each workflow declares.
+        declared_queues: a JSON object with the queue that each workflow declares. Only `run_round_robin` needs it.
 
     For example, a worker serves the queue ``mail``, which its workflow ``send`` declares, and has also imported
     ``resize``. Its `workflows` are ``send``, its `queues` ``mail``, and its `workflows_in_queues` both workflows.
@@ -85,8 +89,9 @@ class Lanes(NamedTuple):
         # The worker of a test serves all queues. They must be listed before the paused ones can be removed.
         if queues is None:
             queues = [queue for _, queue, _ in transaction.rows("count_by_chosen_queue")]
-        paused = frozenset(name for kind, name in pauses if kind == "workflow")
-        return self.without_workflows(paused)._replace(
+        paused_by_name = frozenset(name for kind, name in pauses if kind == "workflow")
+        # A workflow that is paused by name leaves both lists of workflows. The others in `held` leave only `workflows`.
+        return self.without_workflows(paused_by_name)._replace(
             workflows=list(filterfalse(held.__contains__, self.workflows)), queues=pauses.unpaused("queue", queues)
         )
 
@@ -95,7 +100,7 @@ class Lanes(NamedTuple):
 
         The result is rounded up, because any positive credit buys one more run; see `fair_share.py`.
         """
-        # A lane without an entry in `costs` is free.
+        # This is ``costs.get(name, 0)`` for each name: a lane without an entry in `costs` is free.
         cheapest = min(map(costs.get, self.names, repeat(0))) if costs else 0
         if cheapest == 0 or credit >= slots * cheapest:
             return slots
@@ -125,7 +130,7 @@ class ReadyRunSearch(NamedTuple):
     Attributes:
         lanes: where to search.
         selected: the only workflows to find, together with the descendants of their runs; None for all.
-        deaths: the number of worker crashes that a run may have been in.
+        deaths: the range in which a run's number of worker crashes must lie; see `crash_recovery.py`.
         skipped: the keys of runs to leave out.
         limit: the maximum number of runs to return.
     """
@@ -149,6 +154,7 @@ class ReadyRunSearch(NamedTuple):
 
     def run_round_robin(self, transaction: Transaction, queues: list[str]) -> SearchResult:
         """Return the oldest run of each queue in the given order, then the second oldest of each, and so on."""
+        # The query cannot restrict the search to selected workflows and their descendants.
         assert self.selected is None
         [(runs_json, has_more, has_suspects)] = transaction.rows(
             "ready_in_turn", *self._parameters(self.lanes), encode(queues), self.lanes.declared_queues
@@ -173,6 +179,7 @@ class ReadyRunSearch(NamedTuple):
         selected_lanes = self.lanes.only_workflows(selected)
         rows = transaction.rows("ready_runs", *self._parameters(selected_lanes))
         other_lanes = self.lanes.without_workflows(selected)
+        # This list has all workflows of the lanes, so it is empty only if all of them are selected.
         if other_lanes.workflows_in_queues:
             rows += transaction.rows("ready_children", *self._parameters(other_lanes), encode(list(selected)))
         return rows

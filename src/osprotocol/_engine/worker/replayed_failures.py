@@ -20,11 +20,17 @@ def replayed_failures(attempt: Attempt, causes: Sequence[str]) -> list[Recorded]
 
     `causes` are the positions of the failed operations. The list is empty if the run is not a retry, or if this attempt
     has executed any of these operations itself.
+
+    `attempt` is the run in memory, whereas `state.attempt` and `record.attempt` number the tries of the whole run.
     """
     state = attempt.claim.state
+    # An automatic retry raises `state.attempt`. A manual retry or a fork is a new run, which has an `origin`.
     if state.attempt == 1 and (state.origin is None or not is_retry(state)):
         return []  # This is a first attempt or a fork. A fork keeps the failures that it was asked to keep.
+    # A retry may reuse an outcome at another position than the recorded one. `reused` has those records by new
+    # position.
     reused = attempt.local(ReusedRecords)
     records = [reused.get(cause) or attempt.history.recorded.get(cause) for cause in causes]
-    earlier = [record for record in records if record and record.completed and record.attempt < state.attempt]
-    return earlier if len(earlier) == len(records) else []
+    # `completed` is the event of the outcome, even if that is a failure.
+    earlier_records = [record for record in records if record and record.completed and record.attempt < state.attempt]
+    return earlier_records if len(earlier_records) == len(records) else []

@@ -31,7 +31,9 @@ class BackgroundTasks:
     def __init__(self, errors: ErrorLog) -> None:
         self._errors = errors
         self._loop = asyncio.get_running_loop()
+        # `for_nobody` copies the current context variables, without the user for whom a server acts.
         self.variables = for_nobody()
+        # These two name a current run: that of a callback or HTTP request, and the attempt whose code executes.
         self.variables.run(given_run_id.set, None)
         self.variables.run(executing_attempt.set, None)
         self.pending: set[asyncio.Task[Any]] = set()
@@ -55,7 +57,8 @@ class BackgroundTasks:
         """
         variables = self.variables.copy()
         attempt = executing_attempt.get()
-        # The engine's own callbacks inherit the variable too, from whichever run happened to schedule them.
+        # The engine's own callbacks inherit the variable too, from whichever run happened to schedule them. They are in
+        # no branch, which the second test detects.
         if attempt is not None and attempt.scheduler.current_branch() is not None:
             variables.run(executing_attempt.set, attempt)
         return variables
