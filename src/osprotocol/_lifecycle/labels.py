@@ -111,7 +111,7 @@ class RunLabels:
     def inheriting(self, passed_on: Mapping[str, str]) -> RunLabels:
         """Return a copy with the labels that another run passes on, marked to be passed on in turn.
 
-        If both runs have a label, this run's value wins.
+        `passed_on` is the other run's `inherited`. If both runs have a label, this run's value wins.
         """
         # Joining a dict joins its keys, here the names of both runs' inherited labels, each once.
         names = _RESERVED.join({**passed_on, **self.inherited})

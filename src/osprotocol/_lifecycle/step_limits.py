@@ -54,7 +54,7 @@ class StepSlot(NamedTuple):
     Attributes:
         run: the key of the run.
         epoch: the epoch of the claim under which the try executes.
-        number: counts the slots that the worker takes. One call can hold several slots at once, because the thread of
+        number: counts the worker's requests for slots. One call can hold several slots at once, because the thread of
             an earlier try may still be running.
     """
 
