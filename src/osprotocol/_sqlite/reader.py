@@ -90,13 +90,9 @@ class SqliteReader(Reader):
             from apsw.ext import query_info  # slow to import, and only needed for damaged text
 
             names = [f"c{number}" for number, _ in enumerate(query_info(connection, sql).description)]
-            columns_as_bytes = ", ".join(
-                f"iif(typeof({name}) = 'text', CAST({name} AS BLOB), {name})" for name in names
-            )
+            raw = ", ".join(f"iif(typeof({name}) = 'text', CAST({name} AS BLOB), {name})" for name in names)
             # Only names generated here are interpolated into one of our own queries.
-            rows = connection.execute(
-                f"WITH found ({', '.join(names)}) AS ({sql}) SELECT {columns_as_bytes} FROM found", arguments
-            )  # noqa: S608
+            rows = connection.execute(f"WITH found ({', '.join(names)}) AS ({sql}) SELECT {raw} FROM found", arguments)  # noqa: S608
             return [
                 tuple(cell.decode("utf-8", "replace") if isinstance(cell, bytes) else cell for cell in row)
                 for row in rows

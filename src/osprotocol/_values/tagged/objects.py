@@ -24,7 +24,7 @@ class ObjectWriter(ExceptionWriter):
     """An `ExceptionWriter` that also writes instances of plain classes, attribute by attribute."""
 
     def _write_live_object(self, value: Any) -> Any:
-        """Override the hook for the kinds that are not data (`LIVE_KINDS` in `inspection/kinds.py`)."""
+        """Write a value that is not data: an iterator, a callable, or an "object" of an unknown class."""
         # A *native* class is implemented partly in C, so its attributes may not be its whole state. Exceptions count as
         # native. The base classes write them and httpx objects, and reject the rest.
         if kind_of(value) != "object" or is_native(type(value)) or http_messages.dump_message(value) is not None:
