@@ -18,7 +18,9 @@ KEY_BEFORE_TIMESTAMP_SQL: Final = (
 )
 """An SQL expression for the lowest key that could be generated one minute before the timestamp column ``at``.
 
-`queries.py` applies it to a row of ``migrations``, to select the runs that were created since that migration.
+`_postgres/queries.py` applies it to a row of ``migrations``, to select the runs that were created since that migration.
+The minute is a margin, since ``at`` and the keys may come from different clocks. A bound that is too low only makes the
+query read more runs.
 """
 
 
@@ -41,7 +43,9 @@ class KeyGenerator:
     def next(self, now: int, after_key: int) -> int:
         """Return a key for the instant `now`, in microseconds, or for the next microsecond that is still unused.
 
-        The key is higher than all earlier keys of this generator, and higher than `after_key`.
+        The key is higher than all earlier keys of this generator, and higher than `after_key`. For a new run, a
+        transaction passes the highest key of the runs that it has loaded, so the new run sorts after those even if this
+        machine's clock is behind. 0 sets no bound.
         """
         with self._lock:
             self._last_us = max(now - _ORIGIN_US, self._last_us + 1, (after_key >> _PROCESS_BITS) + 1)

@@ -1,10 +1,15 @@
 """Predicts the state of a newly started run, so that a worker can claim it in one round trip instead of two.
 
-A notification carries only the key of a new run and its lane, which is the queue that the start chose, or else the
-workflow's name. New runs of a lane usually have the same options, so the worker assumes those of the last one, and
-decides the claim on that predicted state. The commit statement writes nothing unless the prediction is right, and the
-same round trip reads the columns that cannot be predicted. A wrong prediction costs one round trip, after which the
-worker searches for ready runs as usual.
+Normally a worker first *searches*, that is queries the ready runs, and then commits its claim. A notification carries
+only the key of a new run and its *lane*: the queue that the start chose, or else the workflow's name. But new runs of a
+lane usually have the same options, so the worker can skip the search:
+
+1. `changes/follower.py` calls `learn` with a run that a search has found, and `predict` with each later notification.
+2. `commits/transaction.py` decides the claim on the predicted state. Its commit includes `prediction_guard`, and writes
+   nothing unless the prediction is right.
+3. The same round trip reads the columns that cannot be predicted, which `read_identity` parses.
+
+A wrong prediction costs one round trip, after which the worker searches as usual.
 """
 
 from __future__ import annotations
@@ -50,11 +55,13 @@ class NewRunPredictor:
 
     def learn(self, state: RunState) -> None:
         """Remember a ready run as the example for its lane, unless the run has more events than its start."""
+        # `event` is the number of the run's last event, and the start is number 1.
         if state.event != 1:
             return
         lane = lane_checksum(state)
         previous = self._example_by_lane.get(lane)
         matches_previous = previous is None or _options_of(previous.state) == _options_of(state)
+        # `line` is set if the run has to wait for a slot under a limit.
         depends_on_other_runs = state.parent is not None or state.line is not None
         is_predictable = not depends_on_other_runs and state.expires_at is None
         self._example_by_lane[lane] = _Example(state, is_typical=matches_previous and is_predictable)
@@ -67,16 +74,20 @@ class NewRunPredictor:
         """
         if not payload.ready_count == len(payload.first_event_by_run) == len(payload.lane_checksums) == 1:
             return None
-        [(key, first_event)] = payload.first_event_by_run.items()
+        [(run_key, first_event)] = payload.first_event_by_run.items()
         [lane] = payload.lane_checksums
         example = self._example_by_lane.get(lane)
         if first_event != 1 or example is None or not example.is_typical:
             return None
-        return example.state.replace(key=key, **_IDENTITY_PLACEHOLDERS)
+        return example.state.replace(key=run_key, **_IDENTITY_PLACEHOLDERS)
 
 
 def prediction_guard(predicted: RunState, claimed_at: int) -> tuple[str, ...]:
-    """Return the name and arguments of the query that finds a row if `predicted` cannot be claimed as predicted."""
+    """Return the name and arguments of the query that finds a row if the prediction is wrong.
+
+    The query, in `sql/queries.sql`, finds nothing only if the run still has one event and the predicted options, is
+    next in its lane, and is not locked.
+    """
     return "wrong_prediction", str(predicted.key), encode(_options_of(predicted)), str(claimed_at)
 
 
@@ -86,6 +97,7 @@ def read_identity(key: int, row: tuple[Any, ...]) -> tuple[dict[str, Any], list[
     The journal is the run's first event, or empty if that event is damaged. The worker then reads the journal
     separately, as it does a long one, and quarantines the run.
     """
+    # The row has the `IDENTITY` columns, then the columns of the first event, and last that event's checksum.
     *event_columns, stored_checksum = row[len(IDENTITY) :]
     journal = [event_of_row(event_columns)] if checksum(key, event_columns) == stored_checksum else []
     return dict(zip(IDENTITY, row, strict=False)), journal

@@ -1,9 +1,12 @@
 """The payload of the ``NOTIFY`` with which a process announces its commits to the other processes.
 
 A payload only says which runs changed and whether there is work; receivers read the changes themselves from the
-journal. Any role can listen, so it carries no names or values. A run's lane, which is the queue that its start chose or
-else the name of its workflow, is sent as a checksum, so that workers of other queues can ignore the notification.
-Processes of earlier releases share the channel, so the format of `NotifyPayload.texts` must stay readable for them.
+journal. Any role can listen, so it carries no names or values. A run's *lane* is the queue that its start chose, or
+else the name of its workflow. It is sent as a checksum, so that workers of other queues can ignore the notification.
+
+A commit (`commits/transaction.py`) fills a `NotifyPayload` with the ``add_`` methods, and `texts` encodes it. In the
+other processes, `changes/listener.py` decodes it with `parse_payloads`. Processes of earlier releases share the
+channel, so the format must stay readable for them.
 """
 
 from __future__ import annotations
@@ -28,8 +31,8 @@ class NotifyPayload:
 
     Attributes:
         first_event_by_run: for the key of each changed run, the number of its first new event.
-        ready_count: how many runs wait for a worker. If any do, the runs that the sender claimed in the same batch
-            count too, because each worker's fair share is a part of the whole batch.
+        ready_count: how many runs wait for a worker. Receivers compute their fair share from this number. So if any
+            run waits, the sender also counts the runs that it has claimed itself in the same batch.
         due_at: the earliest instant at which an announced timer is due; None if there is no timer.
         has_deleted: whether runs were deleted.
         has_worker_changes: whether workers joined, changed or left, or the pauses changed.
@@ -70,7 +73,7 @@ class NotifyPayload:
         self.first_event_by_run[state.key] = min(first_event, self.first_event_by_run.get(state.key, first_event))
         self.ready_count += state.ready_at is not None
         self.lane_checksums.add(lane_checksum(state))
-        # Unlike `due_at`, `timer_at` includes the run's expiry and its deletion.
+        # Unlike `due_at`, `timer_at` includes the run's expiry, and its deletion `keep_us` after its end.
         self.add_timer(state.timer_at if state.expires_at or state.keep_us else state.due_at)
 
     def add_timer(self, due_at: int | None) -> None:
@@ -93,8 +96,13 @@ class NotifyPayload:
     def texts(self) -> Iterator[str]:
         """Yield the payload as JSON texts that each fit into one notification.
 
-        Each text is a list of the ready count, the due time, the two flags, and pairs of a run's key and its first new
-        event. Only the first text carries the ready count, because receivers add the counts up.
+        Each text is ``[ready_count, due_at, has_deleted, has_worker_changes, pairs]``, where a pair is a run's key and
+        its first new event. For example, this announces the new run 71, whose lane has the checksum 555:
+
+            [1, null, false, false, [[71, [555]], [71, 1]]]
+
+        Only the first text carries the ready count, because receivers add the counts up. A text without pairs, or with
+        too many lanes, leaves the lanes out, and then concerns every worker.
         """
         common_fields = (self.due_at, self.has_deleted, self.has_worker_changes)
         runs = [*self.first_event_by_run.items()]
@@ -114,14 +122,16 @@ def parse_payloads(texts: Iterable[str]) -> NotifyPayload:
     """Parse notification texts into one merged payload."""
     merged = NotifyPayload()
     for text in texts:
-        ready, due_at, has_deleted, has_worker_changes, runs = decode(text)
-        # Late 0.1 (62416b8) sends only whether any run is ready, instead of a count.
-        ready = len(runs) if ready is True else int(ready)
+        ready_count, due_at, has_deleted, has_worker_changes, pairs = decode(text)
+        # Old releases only: late 0.1 sends True if any run is ready, instead of a count.
+        ready_count = len(pairs) if ready_count is True else int(ready_count)
         # `NotifyPayload.texts` may have put the checksums of the lanes into the first pair.
-        _, first_value = runs[0] if runs else (None, None)
+        _, first_value = pairs[0] if pairs else (None, None)
         lane_checksums = set(first_value) if isinstance(first_value, list) else set()
         merged.merge(
-            NotifyPayload(dict(runs), ready, due_at, has_deleted, has_worker_changes, lane_checksums=lane_checksums)
+            NotifyPayload(
+                dict(pairs), ready_count, due_at, has_deleted, has_worker_changes, lane_checksums=lane_checksums
+            )
         )
     return merged
 

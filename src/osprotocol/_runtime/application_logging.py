@@ -34,13 +34,14 @@ def propagation_chain(logger: logging.Logger) -> list[logging.Logger]:
 
 
 def is_only_for_runs(logger: logging.Logger, level: int) -> bool:
-    """Return whether workers store lines of this level, and only the root logger's level disables them on `logger`.
+    """Return whether a line of this level is disabled on `logger` only by the root's level, yet workers store it.
 
-    A level that the application has set on the logger or on another of its ancestors is respected, as is
-    `logging.disable`.
+    For example, that holds for INFO if a worker's ``log_level`` is INFO and the root logger has WARNING. A level that
+    the application has set on the logger or on another of its ancestors is respected, as is `logging.disable`.
     """
     if not lowest_level <= level < logging.root.level:
         return False
+    # `manager.disable` is the level that was passed to `logging.disable`.
     if level <= logger.manager.disable or logger.disabled:
         return False
     # Find the logger that determines the effective level.
@@ -63,6 +64,7 @@ def wrap_is_enabled_for(original: Callable[..., bool], is_in_run: Callable[[], o
         if level < lowest_level or not is_in_run() or not is_only_for_runs(self, level):
             return False
         module = calling_module(skipped_packages=_FRONT_ENDS)
+        # The lines of libraries stay disabled.
         is_library = is_installed(module) or is_infrastructure(module)
         if not is_library:
             return True

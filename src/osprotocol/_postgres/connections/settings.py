@@ -1,8 +1,8 @@
 """The PostgreSQL settings that osprotocol's SQL relies on.
 
 The server, the database, the role and the URL can each change a session's defaults, for the sake of other applications.
-So `Connection` applies these settings itself: once for the session on a direct connection, and for each transaction
-behind a pooler.
+So `Connection` (`connection.py`) applies these settings itself: once for the session on a direct connection, and for
+each transaction behind a pooler such as PgBouncer, which shares a session among its clients.
 """
 
 from __future__ import annotations
@@ -45,14 +45,17 @@ TRANSACTION_DEFAULTS: Final = {
 GENERIC_PLANS: Final = {"plan_cache_mode": "force_generic_plan"}
 """Makes prepared statements reuse their plans, because planning a commit or a claim takes longer than executing it."""
 NO_TIMEOUTS: Final = {"statement_timeout": "0", "lock_timeout": "0"}
-"""The settings for work that a timeout has already cancelled once, or that cannot be repeated."""
+"""The settings for work that a timeout has already cancelled once, that cannot be repeated, or that builds an index.
+
+The value 0 turns a timeout off.
+"""
 
 
 def idle_timeout_after(seconds: float) -> dict[str, str]:
     """Return the settings for the next try of a commit that lost its session after `seconds`.
 
-    If the idle timeout may have been the cause, it is raised to twice that time, because the commit may be slow every
-    time and not frozen. Otherwise the result is empty.
+    A commit that took at least the idle timeout may have been ended by it, and may be that slow every time. So its next
+    try gets twice the time: ``16s`` after 8 seconds. For a quicker commit, the result is empty.
     """
     return {IDLE_TIMEOUT: f"{min(2 * seconds, _MAX_IDLE_TIMEOUT_S):.0f}s"} if seconds >= _IDLE_TIMEOUT_S else {}
 

@@ -2,7 +2,11 @@
 
 Normally only the writer's thread commits, on one connection. The blocking client also commits starts on the
 application's own thread, and a second connection is opened if both commit at the same time. The pool has no lock, and
-relies on the atomic operations of `deque` and `set` instead.
+relies on the atomic operations of `deque` and `set` instead. So `_opened` is copied before a loop over it, and an
+`IndexError` means that `_idle` is empty, perhaps because another thread was quicker.
+
+The store (`_postgres/store.py`) calls `take` before a commit and `release` after it. A connection is *lost* once it is
+closed or broken. The pool drops lost connections when it next comes across them.
 """
 
 from __future__ import annotations
@@ -29,6 +33,7 @@ class WriteConnections:
     def __init__(self, first: Connection, connect: Callable[[], Connection]) -> None:
         self._connect = connect
         self._idle = deque([(first, 0.0)])  # each with the monotonic time at which it was given back, oldest first
+        # All connections, whether idle or taken.
         self._opened = {first}
         self._is_closed = False
 
@@ -64,6 +69,7 @@ class WriteConnections:
         """Return a connection to the pool. If it is still in a transaction, as after an interrupt, it is closed."""
         if connection.in_transaction:
             connection.close()
+        # Append before testing `_is_closed`, so that a concurrent `close` cannot miss the connection.
         self._idle.append((connection, monotonic_s()))
         if self._is_closed:
             self.close()

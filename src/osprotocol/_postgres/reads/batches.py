@@ -1,8 +1,8 @@
 """Runs many reads in one round trip, and merges the reads of the same named query into one statement.
 
-A read is a `Need`: the name of a query with its arguments. For example, a hundred reads of ``load_run`` become one
-statement, which takes an array of a hundred keys and runs the query for each in a lateral join. Readers and
-transactions both use this to fetch rows ahead.
+A read is a `Need`: a query with its arguments. The query is a name in `QUERIES`, or else SQL itself, which is never
+merged. For example, a hundred reads of ``load_run`` become one statement, which takes an array of a hundred keys and
+runs the query for each in a lateral join. `reads/reader.py` and `commits/read_cache.py` use this to fetch rows ahead.
 """
 
 from __future__ import annotations
@@ -52,6 +52,7 @@ def _merge_group(group: list[Need]) -> Need:
     """Return one query with its arguments for a group of reads that all have the same query."""
     if len(group) == 1:
         return group[0]
+    # A column has the same argument of every read. A column with any integer is sent as bigint, and any other as text.
     columns = list(zip(*(arguments for _, arguments in group), strict=True))
     arrays = (
         bigint_array(column) if any(isinstance(value, int) for value in column) else text_array(column)
@@ -65,8 +66,9 @@ def _merge_group(group: list[Need]) -> Need:
 def _lateral_join_sql(query: str, width: int) -> str:
     """Return SQL that runs a named query once for each element of its argument arrays, as a lateral join.
 
-    `width` is the number of the query's arguments. ``OFFSET 0`` keeps the planner from flattening the subquery, so that
-    each iteration keeps the query's own plan and order.
+    `width` is the number of the query's arguments. The first column of the result, ``turn``, is the ordinal of the
+    element. ``OFFSET 0`` keeps the planner from flattening the subquery, so that each iteration keeps the query's own
+    plan and order.
     """
     count = itertools.count(1)
     # Replace the query's Nth placeholder, written ``?`` or ``?N``, with the column of its Nth array.

@@ -6,7 +6,16 @@ would never see 8. Consumers that read all events in order therefore stop at the
 watermark is computed from a `Horizon`, a sample of the journal's end and of the transactions that are writing to it.
 
 Such a transaction is called a *writer*, and its *floor* is an id that is certainly below those of its events. The
-watermark is the lowest floor. A floor that is too low only delays consumers, whereas one that is too high loses events.
+watermark is the lowest floor, or the journal's end if there is no writer. A floor that is too low only delays
+consumers, whereas one that is too high loses events.
+
+A writer's ids are invisible, so its floor is the journal's end in the last horizon that did not have the writer:
+
+    horizon  last_id  writers  floors      watermark
+    first    7        none     none        7
+    second   9        A        A: 7        7
+    third    12       A, B     A: 7, B: 9  7
+    fourth   12       B        B: 9        9
 """
 
 from __future__ import annotations
@@ -45,27 +54,30 @@ class Horizon(NamedTuple):
 
     @property
     def settled_id(self) -> int:
-        """The event id up to which no further event can appear."""
+        """The watermark according to this horizon: the event id up to which no further event can appear."""
         return min([self.last_id, *self.floor_by_writer.values()])
 
     def next(self, connection: Connection) -> Horizon:
         """Query the server, and return the next horizon. The connection must not be in a transaction."""
         # Another server may reuse ids, so the previous horizon says nothing about it.
         previous = self if connection.server == self.server else UNKNOWN
-        [(last, writers)] = connection.rows("horizon", (previous.settled_id,))
+        # If the journal still ends at `settled_id`, the query skips the locks and returns None for the writers.
+        [(last_id, writers)] = connection.rows("horizon", (previous.settled_id,))
         # A writer that the previous horizon did not have drew its ids later, so they are above that horizon's end.
-        floors = {writer: min(last, previous.floor_by_writer.get(writer, previous.last_id)) for writer in writers or ()}
-        return Horizon(connection.server, last, floors)
+        floors = {
+            writer: min(last_id, previous.floor_by_writer.get(writer, previous.last_id)) for writer in writers or ()
+        }
+        return Horizon(connection.server, last_id, floors)
 
     def unchanged_until(self, later: Horizon) -> int:
         """Return the id up to which no event has become visible between this horizon and a later one.
 
-        A scan for new events can begin there. Below this horizon's end, only writers that have since ended can have
-        added any.
+        `changes/follower.py` begins its scan for new events there. Below this horizon's end, only writers that have
+        since ended can have added events, and only above their floors.
         """
         still_open = later.floor_by_writer if later.server == self.server else {}
-        ended = [floor for writer, floor in self.floor_by_writer.items() if writer not in still_open]
-        return min([self.last_id, later.last_id, *ended])
+        ended_floors = [floor for writer, floor in self.floor_by_writer.items() if writer not in still_open]
+        return min([self.last_id, later.last_id, *ended_floors])
 
     def with_min_floor(self, event_id: int) -> Horizon:
         """Return a copy in which no floor is below `event_id`, for a reader that needs no events up to that id."""
@@ -111,6 +123,7 @@ class Watermark:
             # So wait a moment for such commits to end.
             is_stale = first_horizon.server != previous.server or now - self._advanced_at > _STALE_AFTER_S
             while is_stale and self.event_id < first_horizon.last_id and monotonic_s() < now + _COMMIT_WAIT_S:
+                # This sleeps in the calling thread.
                 stand_still(0.005)
                 self.horizon = self.horizon.next(connection)
             self._advanced_at = now

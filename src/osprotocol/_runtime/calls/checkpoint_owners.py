@@ -1,10 +1,18 @@
 """Decides whether a stored checkpoint belongs to a call, so that the step may continue from it.
 
 A checkpoint is the progress that a long step has saved under its idempotency key, and its *owner* is the call that
-saved it. A call can keep that key although its arguments have changed. But "page 7" means something else for another
+saved it. `checkpoint_owner` describes that call for the store. Before a later call continues,
+`operations/steps/checkpoint.py` asks `is_checkpoint_of`.
+
+A call can keep its idempotency key although its arguments have changed, but "page 7" means something else for another
 query or page size. So the comparison is stricter than that with a journal record: neither `ignore_changes` nor a
-person's accept excuses a difference, and default values count too. Only a new parameter that has its default is
-allowed.
+person's accept excuses a difference. For a checkpoint that ``fetch("a")`` saved with ``def fetch(query, size=10)``:
+
+    the later call                                      continues
+    fetch("a", size=10)                                 yes
+    fetch("b"), or fetch("a", size=20)                  no
+    fetch("a"), after the default size became 20        no
+    fetch("a", deep=False), a new parameter's default   yes
 
 A false match would make the step skip work. A false mismatch makes it start over.
 """
@@ -25,11 +33,17 @@ from osprotocol._values.json import decode, encode
 
 
 def checkpoint_owner(call: DescribedStep, step_key: str) -> CheckpointOwner:
-    """Return what a checkpoint stores about its call: the digests of the arguments, and of the defaults in use."""
-    # `call.digest` may have been taken over from a record with other arguments, so compute the digest again.
-    arguments, parts = call.arguments, call.arguments.parts()
-    fingerprint = Fingerprint(arguments.digest, parts, call.fingerprint.identity or IdentityDigests())
-    digest = with_names(format_fingerprint(fingerprint), argument_names(arguments, call.definition.parameters, parts))
+    """Return what a checkpoint stores about its call: the digests of the arguments, and of the defaults in use.
+
+    `step_key` is the call's idempotency key.
+    """
+    # `call.digest` may have been taken over from a record with other arguments, so compute the digest again. The
+    # "parts" are the digests of the single arguments and fields, which show later which of them has changed.
+    arguments, part_digests = call.arguments, call.arguments.parts()
+    fingerprint = Fingerprint(arguments.digest, part_digests, call.fingerprint.identity or IdentityDigests())
+    digest = with_names(
+        format_fingerprint(fingerprint), argument_names(arguments, call.definition.parameters, part_digests)
+    )
     passed = _passed_arguments(call)
     defaults = {name: _digest_of(value) for name, value in _defaults(call).items() if name not in passed}
     return CheckpointOwner(step_key, call.position, call.name, digest, encode(defaults))
@@ -37,6 +51,7 @@ def checkpoint_owner(call: DescribedStep, step_key: str) -> CheckpointOwner:
 
 def is_checkpoint_of(checkpoint: CheckpointRow, call: DescribedStep) -> bool:
     """Return whether a call gives the step's function the same values as the call that saved a checkpoint."""
+    # `checkpoint.arguments` is the digest from `checkpoint_owner`. Wrapped as a record, it can be compared like one.
     saved = Recorded("step", checkpoint.step, checkpoint.arguments)
     used_defaults: dict[str, str] = decode(checkpoint.defaults)
     values = _defaults(call) | _passed_arguments(call)
@@ -53,9 +68,12 @@ def _has_same_arguments(call: DescribedStep, saved: Recorded, used_defaults: Map
     `used_defaults` has the parameters that the saved call left at their defaults. The caller has already compared
     those.
     """
+    # None means that the arguments are the same.
     if call.arguments.differing(saved.fingerprint) is None:
         return True
     changed, passed, defaults = call.changed(saved), _passed_arguments(call), _defaults(call)
+    # `changed` has the names of the parameters that differ, or is None if they are unknown. `details.names` has the
+    # parameters that the saved call passed, and none of those may differ.
     if changed is None or not changed.isdisjoint(saved.details.names or ()):
         return False
     new_parameters = changed.difference(used_defaults)
@@ -64,8 +82,9 @@ def _has_same_arguments(call: DescribedStep, saved: Recorded, used_defaults: Map
 
 def _has_same_captured_state(call: DescribedStep, saved: Recorded) -> bool:
     """Return whether the step's closure and the attributes of its objects are the same as in the saved call."""
-    # The current digest is also empty if the call has an object that exists outside the run, such as a client. Its
-    # attributes change all the time, so nothing is compared then.
+    # `stable_digest` is `held` (the closure's data) followed by `attributes` (of objects). It is empty if the call has
+    # neither, or if they may differ in each pass, as with a client that exists outside the run. Nothing is compared
+    # then.
     current, saved_digests = call.identify().stable_digest, saved.fingerprint.identity or IdentityDigests()
     return not current or current == saved_digests.held + saved_digests.attributes
 

@@ -4,6 +4,9 @@ A replay recognizes a `ctx.run` or `ctx.start` by this digest. The digest change
 default to the input's type, although the call is the same. But unlike a step's arguments, the input is stored with the
 started run, so `is_same_input` can load it with the current types and compare the values. If that wrongly finds a
 difference, a replay stops with a mismatch, and a retry may start a second run.
+
+`operations/children/run_call.py` calls both functions, `child_digest` and `is_same_input`. Throughout, `data` is the
+input that the code passes now, as JSON followed by its type metadata.
 """
 
 from __future__ import annotations
@@ -34,24 +37,27 @@ class StoredInput(NamedTuple):
 def child_digest(workflow: Workflow[..., Any], data: bytes, start_key: str | None = None) -> str:
     """Return the fingerprint of a call that starts a run, as stored text.
 
-    It covers the JSON of the input `data`, and the types that the JSON omits. `start_key` is the digest of the
-    idempotency key of a `ctx.start`, and None for a `ctx.run`.
+    It has two digests of the input: one of the values, and one of the types that JSON omits. `start_key` is the digest
+    of the idempotency key of a `ctx.start` (empty without a key), and None for a `ctx.run`.
     """
     if workflow.parameters.has_sets:
         # The JSON of a set may have another order in each process, so digest the loaded values.
-        content = ContentReader()
-        arguments = arguments_digest((content.read(workflow.parameters.load(data)),), {})
-        kinds = arguments_digest((sorted(map(repr, content.types)),), {})
+        reader = ContentReader()
+        values_digest = arguments_digest((reader.read(workflow.parameters.load(data)),), {})
+        types_digest = arguments_digest((sorted(map(repr, reader.types)),), {})
     else:
-        # The type metadata follows the JSON.
+        # Cut off the JSON, which leaves the type metadata. `digest_form` drops the notes that digests do not cover.
         metadata = digest_form(data)[len(without_metadata(data)) :]
-        arguments = old_child_digest(data)
-        kinds = digest(metadata)[:ARGUMENTS_LENGTH] if metadata else ""
-    return format_fingerprint(Fingerprint(arguments, identity=IdentityDigests(kinds), start_key=start_key))
+        values_digest = old_child_digest(data)
+        types_digest = digest(metadata)[:ARGUMENTS_LENGTH] if metadata else ""
+    return format_fingerprint(Fingerprint(values_digest, identity=IdentityDigests(types_digest), start_key=start_key))
 
 
 def old_child_digest(data: bytes) -> str:
-    """Return the digest of the input's JSON without type metadata, which is all that late 0.1 recorded."""
+    """Return the digest of the input's JSON without type metadata.
+
+    Late 0.1 recorded only this digest. It is also the digest of the values in today's `child_digest`.
+    """
     return arguments_digest((without_metadata(data).decode(),), {})
 
 
@@ -64,15 +70,18 @@ def is_same_input(recorded: Recorded, stored: StoredInput | None, workflow: Work
         workflow: the workflow that the code starts.
         data: the input that the code passes.
     """
+    # Old releases only: `ReorderedJson` is an input whose sets were sorted, which older records have unsorted.
     if isinstance(data, ReorderedJson) and _matches_unsorted(recorded, stored, workflow, data.unsorted_json):
         return True
+    # An input that the current types cannot load counts as different.
     with suppress(InvalidValueError):
         portable_content = _portable_content(workflow.parameters.load(data))
         if stored is None:
             return False
         if portable_content and portable_content == _portable_content(workflow.parameters.load(*stored)):
             return True
-        # Release 0.1 stored no type metadata, so only the JSON of its inputs can be compared.
+        # With `as_written`, 1 and 1.0 differ. With `exactly`, the type metadata must match too, which is not asked of a
+        # record from release 0.1, because that release stored none.
         exactly = not recorded.has_old_digest
         return workflow.parameters.is_same(*stored, data, as_written=True, exactly=exactly)
     return False
@@ -83,15 +92,16 @@ def _portable_content(arguments: Any) -> tuple[bytes, list[str]] | None:
 
     Returns None unless the input has a value that needs this, such as a data frame.
     """
-    content = ContentReader(is_portable=True)
-    text = canonical_json(content.read(arguments))
-    return (text, sorted(map(repr, content.types))) if content.has_legacy_digest else None
+    reader = ContentReader(is_portable=True)
+    text = canonical_json(reader.read(arguments))
+    # `has_legacy_digest` says that `is_portable` has made a difference for some value.
+    return (text, sorted(map(repr, reader.types))) if reader.has_legacy_digest else None
 
 
 def _matches_unsorted(
     recorded: Recorded, stored: StoredInput | None, workflow: Workflow[..., Any], unsorted: bytes
 ) -> bool:
-    """Return whether a record has the input as releases up to 0.3.0 wrote it, which did not sort its sets."""
+    """Old releases only: return whether a record has the input with unsorted sets, as releases up to 0.3.0 wrote it."""
     digests = (
         child_digest(workflow, unsorted),
         old_child_digest(unsorted),

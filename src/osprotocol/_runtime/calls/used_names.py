@@ -25,12 +25,19 @@ _uses_patches_by_workflow: WeakKeyDictionary[Workflow[..., Any], bool] = WeakKey
 
 
 def names_used(function: Callable[..., Any], scope: ModuleScope, skipped: str) -> set[str]:
-    """Return the names that a function and its helpers use, except inside steps and the function named `skipped`."""
+    """Return the names that a function and its helpers use, except inside steps and the function named `skipped`.
+
+    `Caller` (`describe.py`) skips the step that the code now calls, ``bill`` in the module's example. An empty
+    `skipped` skips nothing. `scope` says which modules are libraries, whose code is not read.
+    """
     return referenced_names(function, Classifier(Workflow, scope.is_library, _attributes_unless_data), skipped)
 
 
 def uses_patches(workflow: Workflow[..., Any]) -> bool:
-    """Return whether a workflow's code seems to call `ctx.patched`. Any use of the name ``patched`` counts."""
+    """Return whether a workflow's code seems to call `ctx.patched`. Any use of the name ``patched`` counts.
+
+    A retry or fork looks for the patches of earlier runs only if this is true.
+    """
     if workflow not in _uses_patches_by_workflow:
         names = names_used(workflow.function, ModuleScope(workflow.function), skipped="")
         _uses_patches_by_workflow[workflow] = "patched" in names
@@ -38,5 +45,8 @@ def uses_patches(workflow: Workflow[..., Any]) -> bool:
 
 
 def _attributes_unless_data(value: object) -> Mapping[str, Any] | None:
-    """Return the attributes of an object, model or callable; None for other values, such as containers."""
+    """Return the attributes of an object, a record such as a model, or a callable, so that the search follows them.
+
+    None marks plain data, such as a container or a date.
+    """
     return attributes_of(value) if kind_of(value) in ("object", "record", "callable") else None

@@ -1,4 +1,4 @@
-"""Approval models that serialize and print exactly as those of the first release (early 0.1) did.
+"""Old releases only: approval models that serialize and print as those of the first release (early 0.1) did.
 
 Workflow code may have passed an approval, or its text, on to a step. Fields that were added later would change that
 step's digest, and the replay of an old run would no longer match. The classes keep the names of the current models,
@@ -27,6 +27,7 @@ class Response(request.Response):
     def __eq__(self, other: object) -> bool:
         return isinstance(other, request.Response) and vars(self) == vars(other)
 
+    # Defining `__eq__` would otherwise make the class unhashable.
     __hash__ = request.Response.__hash__
 
 

@@ -1,8 +1,9 @@
-"""Recognizes an agent's tool calls in the journals of releases up to 0.3.0.
+"""Old releases only: recognizes an agent's tool calls in the journals of releases up to 0.3.0.
 
 Later releases store a `ToolCallRecord` marker as the record of a tool call. The older ones stored at most a
 `ToolVerdict` marker, which has only the rule that applied to the call. The agent adapters use these checks, through
-`_runtime/adapters.py`, to replay such a journal as it was written.
+`_runtime/adapters.py`, to replay such a journal as it was written. A record is from such a release if its format is
+below `SAFE_RECOVERY`.
 """
 
 from __future__ import annotations
@@ -41,8 +42,9 @@ def has_only_verdicts_after(history: History, last: Recorded | None, verdicts: V
 def has_old_try(history: History, position: str, key: str, key_prefix: str) -> bool:
     """Return whether a release up to 0.3.0 began a step with the idempotency key `key`.
 
-    The step at `position` counts, and so does any interrupted or displaced step. A step without a stored key had
-    ``KEY_PREFIX:POSITION``.
+    Those releases gave a step's key to all tool calls in the step, and recorded none of the calls. The step may be the
+    one at `position`, an *interrupted* one (known only to have been running), or a *displaced* one (whose position
+    another operation may have now). A step without a stored key had ``KEY_PREFIX:POSITION``.
     """
     tries = (history.recorded.get(position), *history.interrupted.values(), *history.displaced.values())
     old_tries = (record for record in tries if record is not None and record.format < SAFE_RECOVERY)

@@ -1,9 +1,12 @@
-"""Reconstructs the order in which releases up to 0.3.0 digested the sets in a request's rules.
+"""Old releases only: reconstructs the order in which releases up to 0.3.0 digested the sets in a request's rules.
 
 The *rules* of an approval are a tuple of its options, such as its timeout and approvers, and their digest is part of
 the request's fingerprint. If the user passes names as a set, this release sorts them. The earlier releases took the
 set's iteration order, which can differ between processes. To recognize their records, the caller tries each order that
 `rule_orderings` yields.
+
+For example, ``approvers={"bo", "al"}`` is in the rules as ``["al", "bo"]``, and an old digest may have
+``["bo", "al"]``.
 """
 
 from __future__ import annotations
@@ -41,8 +44,10 @@ def rule_orderings(
     request_id = decode(opened.value)["requestId"]
     for row in query_rows("request_by_id", (request_id,)):  # There is at most one.
         stored_request = RequestState._make(row)
-        lists = {"approvers": decode(stored_request.approvers), "channels": decode(stored_request.channels)}
-        yield _reordered(rules, lists | parse_rules(stored_request.rules)._asdict())
+        # The stored request has the names in the order of the release that opened it. The approvers and channels are
+        # columns of their own, and the other options are in the column `rules`.
+        order_by_column = {"approvers": decode(stored_request.approvers), "channels": decode(stored_request.channels)}
+        yield _reordered(rules, order_by_column | parse_rules(stored_request.rules)._asdict())
 
 
 def _reordered(rules: tuple[Any, ...], order_by_name: Mapping[str, Sequence[Any]]) -> tuple[Any, ...]:
