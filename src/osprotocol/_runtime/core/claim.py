@@ -1,9 +1,10 @@
 """A worker's claim on a run: which run an attempt executes, and whether the worker still owns that run.
 
-Each claim has an epoch, and the store rejects writes with an old one. So an attempt learns that it has lost its run
-from a committed state (`Claim.update`) or from a rejected write (`Claim.lose`). The attempt is then *fenced*: its code
-is unwound, and it writes nothing more. Every other part of the interpreter reads the `Claim`, and reaches the worker
-through `Claim.owner`.
+Each claim has an epoch, and the store rejects writes with an old one. An attempt learns in two ways that it has lost
+its run: `Claim.update` returns False for a committed state, or a write fails and its sender calls `Claim.lose`. Either
+way, `Eviction.fence` (`eviction.py`) then *fences* the attempt: its code is unwound, and it writes nothing more.
+
+Every other part of the interpreter reads the `Claim`, and reaches the worker through `Claim.owner`.
 """
 
 from __future__ import annotations
@@ -108,7 +109,10 @@ class Claim:
             self._on_lost = None  # Dropping the callback breaks a reference cycle.
 
     def update(self, state: RunState) -> bool:
-        """Store a newly committed state of the run, and return whether the claim still holds."""
+        """Store a newly committed state of the run, and return whether the claim still holds.
+
+        After False, the caller (`Attempt.on_change`) has to fence the attempt.
+        """
         self.state = state
         if self.is_over or state.epoch != self.epoch or state.is_final or state.owner is None:
             return False
@@ -122,11 +126,12 @@ class Claim:
 
         The caller must have checked that no worker has executed the run since it was parked.
         """
+        # From `WARM` back to `EXECUTING`.
         self.move("activate")
         self.state, self.epoch = state, state.epoch
 
     def on_lost(self, fence: Callable[[], None]) -> None:
-        """Register the callback with which `lose` fences the attempt."""
+        """Register the callback with which `lose` fences the attempt. `Eviction` registers its `fence`."""
         self._on_lost = fence
 
     def lose(self, error: BaseException) -> None:
@@ -151,6 +156,7 @@ class Claim:
 
         With `to_others`, this worker does not claim the run again until the run has a new event.
         """
+        # `release` gives up the claim, and `runnable` says that the code can continue without waiting for anything.
         decision = transaction.apply(self.key, c.Yield(self.epoch, self.last_seen_event, release=True, runnable=True))
         # A dry run only collects the transaction's reads, and must change nothing outside of it.
         if to_others and not transaction.is_dry_run:

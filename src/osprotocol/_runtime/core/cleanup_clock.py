@@ -1,7 +1,9 @@
 """Tracks the time that a cancelled run has for its cleanup, and excludes the waits that must not use it up.
 
-A cancelled run gets one *period* (``graceful_timeout_ms``) to clean up. Waiting for work that the cancel has stopped,
-for a free slot or for a step's retry is not the cleanup's fault, so `Cancellation` reports such waits to this clock.
+A cancelled run gets one *period* (``graceful_timeout_ms``) for its *handlers*: the code that runs once the cancel is
+raised in the workflow. Some waits are not the cleanup's fault, so `Cancellation` (`cancellation.py`) reports them to
+this clock. After a wait for stopped work or a free slot, a full period begins again (`restart`). The delay before a
+step's retry is only added to the current period (`exclude_retry_delay`).
 
 The clock ends nothing itself. It moves three deadlines, on which others act:
 
@@ -102,7 +104,8 @@ class CleanupClock:
     def deadline_after(self, since: int) -> int:
         """Return the saga's deadline for a cleanup that began at `since`.
 
-        A restart begins a full period. So does the end of a retry delay, which only extends the other two deadlines.
+        That is one period after the latest of `since`, the last restart, and the end of the last retry delay. So a
+        retry delay gives a saga a full new period, whereas it extends the other two deadlines only by its own length.
         """
         return max(since, self._period_begins_at, self._delayed_until) + self.period_us
 
@@ -117,9 +120,8 @@ class CleanupClock:
     def end_shield(self) -> None:
         """End the period of the shielded code. If the run continues, call `restart` next, for the cancel's handlers."""
         self._end_shield_at(None)
-        self._delayed_until = (
-            NOW  # The cancel interrupts a retry delay that is under way, so nothing waits for its end.
-        )
+        # The cancel interrupts a retry delay that is under way, so nothing waits for its end.
+        self._delayed_until = NOW
 
     def restart(self, until: int, abandoned_step: str | None = None) -> None:
         """Give the cleanup a full period again after a wait, and replace the stored deadline.
@@ -143,6 +145,7 @@ class CleanupClock:
             # Stop the clock in memory too. With a shield this is a second year, which means the same as one.
             self._period_begins_at += NEVER_US
         self._write_buffer.send(
+            # The store treats an instant in the past as now, so `until` needs no lower bound.
             c.RestartCleanupDeadline(self._claim.epoch, step=abandoned_step, until=handlers_begin_at)
         )
 

@@ -1,11 +1,17 @@
 """Detects workflow code that misuses its context, and remembers the first misuse.
 
-The code may forget an `await`, ignore a rejected approval, swallow the `Unwind` signal, or make a *foreign await*,
-which awaits something other than a context operation and so cannot be replayed. Raising an error is not enough, because
-the code could catch it. So an error that is recorded here also blocks all further operations, and fails the attempt
-whatever the code returns.
+Raising an error is not enough, because the code could catch it. So an error that is passed to `Diagnostics.record` also
+blocks all further operations (`reject_operation`), and fails the attempt whatever the code returns (`final_error`). Not
+every mistake is recorded in that way:
 
-`Unwind` (`_runtime/signals.py`) is the `BaseException` that makes the code of a parked or lost run leave memory.
+    the code                      the consequence
+    forgets an `await`            a recorded `NotAwaitedError`
+    makes a foreign await         a warning; in a strict workflow, an error that the code may catch
+    ignores a rejected approval   only noted here; `operations/requests/unread_rejections.py` acts on it
+    keeps swallowing `Unwind`     `driver.py` *abandons* the code, that is never resumes it
+
+A *foreign await* awaits something other than a context operation, and so cannot be replayed. `Unwind`
+(`_runtime/signals.py`) is the `BaseException` that makes the code of a parked or lost run leave memory.
 """
 
 from __future__ import annotations
@@ -36,7 +42,7 @@ class UnreadRejection(NamedTuple):
         description: describes the approval for people.
         ignored_at: the position of the branch when it ignored the rejection.
         warning: the message that reports the problem, with the line and the fix.
-        stops: an operator has to decide before the next effect. If false, the code may well be right.
+        stops: whether the run stops before its next effect, for an operator to decide. False if the code may be right.
         is_in_cleanup: the rejection was ignored after the run's cancel.
     """
 
@@ -97,19 +103,23 @@ class Diagnostics:
         """Forget the rejection at a position, because the code has read it after all or has passed its next effect."""
         self.unread_rejections.pop(position, None)
 
-    def on_never_awaited(self, operation: int) -> None:
-        """Record a misuse for an operation, given by its hash, that was garbage-collected without having started.
+    def on_never_awaited(self, operation_hash: int) -> None:
+        """Record a misuse for an operation that was garbage-collected without having started.
 
         Code that is being unwound or was stopped is excused, because it had no chance to await the operation.
         """
-        call = self.unawaited.pop(operation, None)
+        call_site = self.unawaited.pop(operation_hash, None)
         branch = self._scheduler.current_branch()
+        # A branch `is_stopped` until it has received its cancel, and `is_cleaning_up` from then on.
         is_excused = self._claim.is_over or (branch and (branch.is_stopped or branch.is_cleaning_up))
-        if call is not None and not is_excused:
-            self.record(not_awaited_error(call))
+        if call_site is not None and not is_excused:
+            self.record(not_awaited_error(call_site))
 
     def reject_operation(self) -> NoReturn:
-        """Reject a new operation: raise `Unwind` if the attempt is over, or else a copy of the recorded misuse."""
+        """Reject a new operation: raise `Unwind` if the attempt is over, or else a copy of the recorded misuse.
+
+        `Attempt` calls this only in one of those two cases. Each `Unwind` counts toward `ignores_unwind`.
+        """
         if self.error is not None and not self._claim.is_over:
             raise type(self.error)(*self.error.args)
         self._unwinds_raised += 1
@@ -117,9 +127,10 @@ class Diagnostics:
         raise Unwind
 
     def on_foreign_await(self, coroutine: Any, awaited: Any) -> Exception | None:
-        """Warn of a foreign await, once for each location, and return None.
+        """Return the error to raise in the code for a foreign await; None if the await may proceed.
 
-        For a strict workflow, return the error to raise in the code instead.
+        Only a strict workflow gets an error. Any other gets a warning, once for each location. `driver.py` calls this
+        with the branch's coroutine, and with the object that the coroutine has yielded.
         """
         if self._claim.is_over:
             return None

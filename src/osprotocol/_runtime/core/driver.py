@@ -1,9 +1,13 @@
 """Drives the coroutine of each branch, to detect when its code is suspended and what it awaits.
 
-The `Scheduler` has to know when all branches are suspended, and asyncio does not report that. So `drive` sits between a
-branch's task and its coroutine, and inspects everything that the coroutine yields. A branch that awaits a context
-operation yields a `Wait`. Anything else is a *foreign await*, which a replay cannot reproduce, unless the branch is
-executing an async step.
+The `Scheduler` has to know when all branches are suspended, and asyncio does not report that. So `Attempt` puts `drive`
+between a branch's task and its coroutine, where it inspects everything that the coroutine yields:
+
+    what is yielded                  what it means
+    a `Wait`                         the branch awaits a context operation, and the scheduler will resume it
+    anything else, in an async step  the step's own I/O, which is allowed
+    anything else, outside a step    a *foreign await*, which a replay cannot reproduce
+    `Abandoned`                      the code keeps swallowing `Unwind`, the signal to leave memory
 """
 
 from __future__ import annotations
@@ -29,7 +33,10 @@ abandoned_coroutines: set[Any] = set()
 
 
 class Abandoned:
-    """An awaitable that makes `drive` abandon the awaiting code, which is then never resumed."""
+    """An awaitable that makes `drive` abandon the awaiting code, which is then never resumed.
+
+    `awaitables.py` puts it in the place of an operation once `Diagnostics.ignores_unwind` is set.
+    """
 
     def __await__(self) -> Generator[Any, Any, Any]:
         yield self
@@ -97,26 +104,29 @@ def drive(
             # A strict workflow gets the error raised in its code, and the await does not happen.
             if error is not None:
                 continue
+            # A stopped branch is cancelled at its operations, but this await is not an operation.
             if branch.is_stopped and not claim.is_over:
                 cancellation.cancel_foreign_await(branch)
+            # The branch does not count as runnable until the await ends.
             scheduler.set_awaits_foreign(branch, True)
-        elif branch in stall.blocked_s:  # An async step may await anything.
+        elif branch in stall.blocked_s:  # An async step with a timeout has just held the loop.
             stall.blocked_s[branch] += monotonic_s() - stall.since
         try:
+            # Suspend the task. asyncio resumes it when `awaited` is done, or throws in an error such as a cancel.
             yield awaited
             error = None
         except BaseException as thrown:  # noqa: BLE001 - passed to the user's coroutine, as await does
             error = thrown
         # The scheduler never cancels a `Wait`. Something like `asyncio.timeout` does, and that counts as a foreign
         # await.
-        is_cancelled = isinstance(awaited, Wait) and awaited.cancelled()
-        if is_cancelled and claim.phase in PARKED:
-            eviction.leave(None)  # The run is parked, so the code of its warm copy must not continue.
+        is_wait_cancelled = isinstance(awaited, Wait) and awaited.cancelled()
+        if is_wait_cancelled and claim.phase in PARKED:
+            eviction.leave(None)  # The code of a warm run must not continue. None: it is already released.
             error = Unwind()
-        elif is_cancelled:
+        elif is_wait_cancelled:
             error = diagnostics.on_foreign_await(code, awaited) or error
-        # In these two cases asyncio has resumed the branch, so the scheduler does not count it as runnable yet.
-        if branch.is_in_foreign_await or is_cancelled:
+        # In these two cases asyncio has resumed the branch, and not the scheduler, so count it as runnable again.
+        if branch.is_in_foreign_await or is_wait_cancelled:
             scheduler.set_awaits_foreign(branch, False)
 
 

@@ -3,6 +3,9 @@
 While a `ctx.map` is running, the progress is the number of finished items. Otherwise it is the last report of a step.
 Once the workflow's code reports progress, both sources are ignored. Every stored report is an event in the journal, so
 reports are throttled, and the interval grows with the elapsed time.
+
+Each `ctx.map` calls `begin_map`, then `count_item` for each finished item, and then `end_map`. A running step calls
+`step_reported`. `ctx.progress` calls `disable` and `store`. `Eviction` calls `flush` before it gives up the run.
 """
 
 from __future__ import annotations
@@ -81,6 +84,7 @@ class MapProgress:
         if self._claim.is_over:
             return
         self._done += 1
+        # The cursor `is_over` once the replay has delivered every recorded outcome.
         if self._map_timer is None and not self._is_disabled and self._cursor.is_over:
             now = self._clock.now()
             interval_us = max(_MIN_INTERVAL_US, (now - self._began_at) // _INTERVAL_DIVISOR)
@@ -94,7 +98,7 @@ class MapProgress:
         self._running_maps -= 1
         if self._running_maps:
             return
-        # An earlier attempt may have stored a lower count for the same maps.
+        # An earlier pass may have stored a lower count for the same maps, which are recognized by their total.
         state = self._claim.state
         has_outdated_count = state.progress_total == self._total and state.progress_current < self._done
         if self._has_stored_map_count or has_outdated_count:
@@ -107,7 +111,7 @@ class MapProgress:
             return
         self._pending_step_report = progress
         self._step_report_count += 1
-        # The state lags behind the reports that are not committed yet, so count those too.
+        # `state.event` is the number of committed events. It lags behind the reports, so count those too.
         if max(self._claim.state.event, self._step_report_count) < _UNTHROTTLED_EVENTS:
             self.flush_step_report()
         elif self._step_timer is None:

@@ -16,7 +16,7 @@ from osprotocol._foundation.clock import loop_s
 SLICE_S = 0.005
 """How long a replay may hold the event loop at a time. Several runs may each use a slice in one loop iteration."""
 MIN_BATCH_SIZE = 8
-"""The smallest batch. This many branches are resumed in one loop iteration, however long they take."""
+"""The smallest batch, and the first. This many branches are resumed in one loop iteration, however long they take."""
 _MAX_BATCH_SIZE = 256
 
 

@@ -2,6 +2,9 @@
 
 `Claim.move` applies the table, and `Eviction` decides when most transitions happen. A phase without an entry in the
 table is final: the attempt starts and records nothing more.
+
+An attempt begins as `EXECUTING`, and is `LOADING` only while the worker reads a journal for it. A run that waits for a
+person typically goes on to `AWAITING`, and after its linger time to `WARM` or `UNWINDING`.
 """
 
 from __future__ import annotations

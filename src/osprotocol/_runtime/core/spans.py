@@ -32,13 +32,14 @@ def enter_run(state: RunState) -> None:
     """Make the run's span the parent of new spans in the current context, which is that of its code or a callback."""
     tracer = current_tracer()
     if tracer is not None and has_begun(state.trace_context):
+        # The tracer asks `is_repeating`, to drop the spans that replayed code would create a second time.
         tracer.enter(state.trace_context, attributes_of(state), is_repeating)
 
 
 def current_parent_context(state: RunState) -> str | None:
     """Return the trace context of the span that the run's code has open, or else the run's own trace context.
 
-    An open span of another trace is ignored. The result is None if the run is not traced.
+    An open span of another trace is ignored. The result is None if the run has no stored trace context.
     """
     tracer, stored = current_tracer(), state.trace_context
     if tracer is None or stored is None or not has_begun(stored):
@@ -74,6 +75,7 @@ async def traced_try(
         "osp.run.attempt": claim.state.attempt,
     }
     span = tracer.start(f"step {name}", parent, clock.now(), try_attributes)
+    # This outcome stays if a `BaseException`, such as a cancel, ends the try.
     outcome, error_type = "interrupted", None
     try:
         # `span` is None if the tracer has created none. The step's own spans then go under `parent`.
@@ -84,7 +86,7 @@ async def traced_try(
         outcome = "postponed"
         raise
     except Exception as error:
-        # A step that the engine has stopped counts as interrupted, and not as failed.
+        # These two errors mean that the engine has stopped the step, which counts as interrupted and not as failed.
         if not isinstance(error, Withdrawn | StoppedEarly):
             outcome, error_type = "failed", type(error).__name__
         raise

@@ -1,11 +1,13 @@
 """Indexes what earlier passes have stored about the positions inside `ctx.host`.
 
-`numbering.py` asks these questions for every hosted operation, and a run may call `ctx.host` many times. So the history
-is indexed once for the whole attempt, on first use.
+Hosted tasks call operations in any order, so `numbering.py` derives a position from the call's name and arguments, and
+from a *label*, such as "2", that tells identical calls apart. It has to choose the same labels as earlier passes, and
+so consults the history for every hosted operation. A run may call `ctx.host` many times, so the history is indexed once
+for the whole attempt, on first use.
 
-An `IdenticalCall` holds the label that tells a hosted call from identical ones, and normally travels in the record of a
-step. A *job* is a nested `ctx.host` or an agent's run, whose label must be stored before it has any step, so it gets a
-marker of its own.
+An `IdenticalCall` holds a label, and a *kind*: the digest of what the identical calls have in common. It is normally
+stored in the record of a step. A *job* is a nested `ctx.host` or an agent's run, whose label must be stored before it
+has any step, so it gets a marker of its own.
 """
 
 from __future__ import annotations
@@ -52,6 +54,7 @@ class HostedHistory:
         This must precede the job's first effect, because the idempotency keys of its steps depend on the label.
         """
         if not (_is_indexed(self._history.identical_calls, identical_call) or _is_indexed(self.jobs, identical_call)):
+            # Keep workers of releases up to 0.3.0 away from the run.
             attempt.write_buffer.require_format(SAFE_RECOVERY)
             attempt.journal.mark(host, HostedJob(identical_call))
 
@@ -65,17 +68,23 @@ class HostedHistory:
 
     @cached_property
     def old_hosts(self) -> dict[str, bool]:
-        """Whether release 0.1 has recorded a step in it, for each outermost `ctx.host` with steps, by position."""
+        """Old releases only: whether release 0.1 has recorded a step in a `ctx.host`, by the host's position.
+
+        Only outermost hosts with steps have an entry.
+        """
         return old_journals.old_hosts(self._history)
 
     @cached_property
     def _branches(self) -> dict[str, int]:
         """The branches that have records, including those that a retry has set aside. Only the keys are used."""
+        # A retry sets a record aside as `reusable` if the same call may reuse it, and as `undone` if it is executed
+        # again.
         leftovers = (*self._history.reusable, *self._history.undone)
         return last_operation_by_branch([*self._history.recorded, *(record.position for record in leftovers)])
 
     @cached_property
     def _kept_identical_calls(self) -> IdenticalCallIndex:
+        """The `IdenticalCall` entries of the records that still have their positions, by kind and label."""
         kept: IdenticalCallIndex = {}
         for record in self._history.recorded.values():
             index_identical_calls(record.details.identical_calls, kept)

@@ -2,12 +2,18 @@
 
 A request to a model is identified without its prompt, because the prompt may contain the time. A retry that runs the
 agent with another prompt must still not get the old answers. So an adapter declares the *content* of an operation, such
-as the prompt, and two things derive from it. The `Subject` tells identical calls apart in a replay. The `Topic` also
-covers the content of the enclosing agents, and becomes part of the fingerprint of each step.
+as the prompt, and `_runtime/adapters.py` passes it to `subject_and_topic`:
 
-A topic omits dates and times, so "report for May 1" and "report for May 2" have the same one. Such a topic begins with
-`TIMELESS_TOPIC_PREFIX`, and a retry asks a person before it reuses the outcome at another position. A topic that
-changes needlessly makes a retry execute the agent's steps again.
+- The `Subject` tells identical calls apart in a replay. It has two digests of the content: `exact`, and `timeless`,
+  which omits dates and times.
+- The `Topic` combines the timeless digest with the topic of the enclosing agent. It becomes part of the fingerprint of
+  each step, so a topic that changes needlessly makes a retry execute the agent's steps again.
+
+"Report for May 1" and "report for May 2" thus have the same topic. Such a topic begins with `TIMELESS_TOPIC_PREFIX`,
+and a retry asks a person before it reuses the outcome at another position.
+
+Old releases only: each digest has a *legacy* form, as release 0.2.0 computed it, beside today's *portable* form. The
+two are equal unless the content has a value such as a data frame, whose legacy digest depends on a library's version.
 """
 
 from __future__ import annotations
@@ -27,8 +33,7 @@ class Topic(NamedTuple):
 
     Attributes:
         portable: the digest that is recorded.
-        legacy: the digest that release 0.2.0 computed, to match its records. It differs for values such as data
-            frames, where it depends on the version of a library.
+        legacy: the digest with which the records of release 0.2.0 are matched.
     """
 
     portable: str = ""
@@ -57,9 +62,10 @@ class InitialDigests:
         self._by_id: dict[int, _InitialDigest] = {}
 
     def digest_of(self, shared: Any) -> str | Topic:
-        """Return an object's first digest, without dates and times; a `Topic` if release 0.2.0 had another digest.
+        """Return the timeless digest that an object had when this method first saw it.
 
-        Put the result directly into a list that is the content. `_subjects` does not look for a `Topic` any deeper.
+        The result is a string, unless the legacy digest differs. Then a `Topic` serves as the pair of both. So put the
+        result directly into a list that is the content, because `_subjects` does not look for a `Topic` any deeper.
         """
         if id(shared) not in self._by_id:
             portable, legacy = _subjects(attributes_of(shared) if kind_of(shared) == "object" else shared)
@@ -83,13 +89,15 @@ def subject_and_topic(content: Any) -> tuple[Subject, Topic]:
 
 
 def _subjects(content: Any) -> tuple[Subject, Subject]:
-    """Return the subject of some content, and the subject that release 0.2.0 computed for it."""
+    """Return the portable and the legacy subject of some content."""
     portable = legacy = content
+    # A `Topic` in the list is a pair of digests from `InitialDigests.digest_of`. Each form gets its own half.
     if type(content) is list and Topic in map(type, content):
         portable = [element.portable if type(element) is Topic else element for element in content]
         legacy = [element.legacy if type(element) is Topic else element for element in content]
     reader = ContentReader(is_portable=True)
     subject = subject_of(portable, reader)
+    # `has_legacy_digest` says that the reader has met a value whose two forms differ.
     may_differ = reader.has_legacy_digest or legacy is not portable
     legacy_subject = subject_of(legacy) if may_differ else subject
     return subject, legacy_subject
@@ -107,8 +115,8 @@ def _is_in_journal(subject: Subject) -> bool:
     )
 
 
-def _nested_topic(topic: str, subject: Subject) -> str:
+def _nested_topic(outer_topic: str, subject: Subject) -> str:
     """Return the digest of an enclosing topic together with a subject. It is marked if either one omits times."""
-    digest = short_digest(f"{topic} {subject.timeless}".encode())
-    omits_times = subject.exact != subject.timeless or topic.startswith(TIMELESS_TOPIC_PREFIX)
+    digest = short_digest(f"{outer_topic} {subject.timeless}".encode())
+    omits_times = subject.exact != subject.timeless or outer_topic.startswith(TIMELESS_TOPIC_PREFIX)
     return TIMELESS_TOPIC_PREFIX + digest if omits_times else digest

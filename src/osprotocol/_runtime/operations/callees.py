@@ -18,6 +18,7 @@ from osprotocol.workflow import Workflow
 
 def starts_runs(callee: Any) -> bool:
     """Return whether the callee is a workflow or a task, whose call starts a run, rather than a step."""
+    # `unwrap_partial` returns the function and its bound arguments. A task is a `Workflow` too.
     return isinstance(unwrap_partial(callee, (), {})[0], Workflow)
 
 
@@ -40,12 +41,15 @@ def advice_to_bind(callee: Any) -> str | None:
     """Return advice for a `ctx.map` whose workflow or task cannot be called with just one more argument.
 
     For example, ``partial(send, user=user)`` fails for ``send(user, item)``, because the item would be passed as
-    ``user``. None means that the callee is a step, or that no such problem was found.
+    ``user``. The advice then shows ``ctx.map(partial(send, user), items)``. None means that the callee is a step, or
+    that no such problem was found.
     """
     if not starts_runs(callee):
         return None
     workflow, args, kwargs = workflow_call(callee, (), {})
     parameters = workflow.parameters
+    # `_names` has the workflow's parameters in order. The item is passed for the first that no positional argument has
+    # taken.
     unbound_names = parameters._names[len(args) :]
     is_item_parameter_bound = bool(unbound_names) and unbound_names[0] in kwargs
     missing = [name for name in unbound_names[1:] if name not in kwargs and name not in parameters._defaults]
@@ -61,7 +65,8 @@ async def reject_callee(attempt: Attempt, branch: Branch, operation: str, callee
     """Raise the error for a `ctx.run` or `ctx.start` whose callee is not a workflow or task.
 
     This is the body of the operation, so it raises only when it is awaited. An error at the call itself would leave the
-    other arguments of a `ctx.gather` unawaited, and they would be reported as a missing `await`.
+    other arguments of a `ctx.gather` unawaited, and they would be reported as a missing `await`. Every body receives
+    `attempt` and `branch`, although this one needs neither. `operation` is the name to show, such as ``ctx.run``.
     """
     target: object = unwrap_partial(callee, (), {})[0]
     name = getattr(target, "__name__", "")

@@ -16,7 +16,10 @@ _WARNING = (
 
 
 class FrozenNowCheck:
-    """Detects that `ctx.now()` returns the same frozen time before and after a wait, within one pass."""
+    """Detects that `ctx.now()` returns the same frozen time before and after a wait, within one pass.
+
+    `context.py` calls `note_wait` and `note_time` as the workflow's code calls the operations.
+    """
 
     __slots__ = ("_has_waited", "_previous_instant")
 
@@ -31,6 +34,7 @@ class FrozenNowCheck:
     def note_time(self, claim: Claim, instant: int) -> None:
         """Note a result of `ctx.now()`, in microseconds, and warn if the frozen time has not moved across a wait."""
         has_repeated = self._has_waited and instant == self._previous_instant
+        # `frozen_now` is the time that freezegun or time-machine shows, and None if neither is active.
         if has_repeated and instant == frozen_now(claim.owner.clock):
             claim.warn_once(_WARNING)
         self._previous_instant = instant

@@ -1,9 +1,15 @@
 """Keeps the checkpoints that a running step saves, and writes them to the store.
 
-A *checkpoint* is a value from which a long step continues after a failure or a crash. A step may save very often and
-from any thread, so a save only changes memory. The event loop writes the newest value periodically and when a try
-fails. Checkpoints are rows outside the journal, which gets only a *marker*: a record which says that steps of this name
-have checkpoints to look for. `_runtime/operations/steps/checkpoint.py` loads them.
+A *checkpoint* is a value from which a long step continues after a failure or a crash. Its life is:
+
+1. `save` only changes memory, because a step may save very often and from any thread.
+2. `store` writes the newest value. `running_steps.py` calls it on the event loop: periodically, when a try fails, and
+   before the run leaves the worker.
+3. `_runtime/operations/steps/checkpoint.py` loads the value for a later pass.
+4. `delete` removes it when the step no longer needs it.
+
+Checkpoints are rows outside the journal, which gets only a *marker*: a record which says that steps of this name have
+checkpoints to look for.
 """
 
 from __future__ import annotations
@@ -79,7 +85,9 @@ class Checkpoints:
 
         # This bypasses the attempt's write buffer, where a failed write would end the attempt and interrupt the step.
         with suppress(EngineClosedError):
+            # `is_pure`: `put` changes nothing outside the transaction, so the writer may also call it in a dry run.
             claim.owner.writer.put(FunctionOperation(put, done, is_pure=True))
+        # Otherwise the next record could join a write that was queued earlier, and so overtake the checkpoint.
         self._journal.write_buffer.close_open_write()
 
     def _mark_run(self) -> None:
@@ -89,6 +97,7 @@ class Checkpoints:
         run's count of crashes, so a run that keeps advancing is not stopped for crashing too often.
         """
         journal, marker = self._journal, SavesCheckpoints(self._owner.step)
+        # `deaths` counts the workers in a row that have died while they executed the run.
         has_survived_crash = journal.claim.state.deaths > 0 and self._has_advanced
         if has_survived_crash or not journal.history.markers.has(WHOLE_RUN, marker):
             with suppress(Unwind):  # the journal is full, and the run has stopped
@@ -104,11 +113,13 @@ class Checkpoints:
 def delete_stored(journal: Journal, step_key: str | None) -> None:
     """Delete the stored checkpoints of the step with the idempotency key `step_key`, or with None those of the run."""
     run_key, epoch = journal.claim.key, journal.claim.epoch
+    # "Unseen" means that no effect of the code waits for this commit.
     journal.write_buffer.transact_unseen(lambda transaction: delete_checkpoints(transaction, run_key, epoch, step_key))
 
 
 def delete_leftovers(journal: Journal) -> None:
     """Delete all checkpoints of a run whose chapter has ended, since none of that chapter's steps executes again."""
     markers = journal.history.markers
+    # The first test is a shortcut for a run without any markers.
     if markers.stored and any(markers.of_class(SavesCheckpoints)):
         delete_stored(journal, step_key=None)

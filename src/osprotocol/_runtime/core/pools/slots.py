@@ -3,6 +3,10 @@
 It differs from `asyncio.Semaphore` in two ways. A step waits through its run's `Scheduler`, which has to know when all
 branches of the run are waiting. And runs take turns, so that a large map does not hold up the steps of other runs. A
 step that waits for a slot has not started.
+
+A step calls `try_acquire`, and `wait` if that fails (`operations/steps/start.py`). It calls `release` when its try has
+ended. A released slot goes directly to a waiting step, so no new step can overtake those that wait. Each run has one
+`Scheduler`, which stands for the run here. Only `waits_by_run` may be called from outside the event loop.
 """
 
 from __future__ import annotations
@@ -22,7 +26,8 @@ class Slots:
         size: the number of slots.
         free: the number of slots that are not taken.
         on_wait: called when a step begins to wait.
-        on_step_end: called with the step's run and start time after a step has released its slot.
+        on_step_end: called with the step's run and start time after a step has released its slot. The caller is
+            `operations/steps/step_try.py`, and not this class.
         _surplus: how many taken slots disappear when they are released, after `resize` has shrunk the pool.
         _waits_by_scheduler: the waiting steps of each run, with the run whose turn is next first. Cancelled waits stay
             until their turn.
@@ -38,7 +43,7 @@ class Slots:
         self._granted: set[Wait] = set()
 
     def watch(self, on_wait: Callable[[], None], on_step_end: Callable[[Claim, int], None] | None) -> None:
-        """Set the callbacks `on_wait` and `on_step_end`."""
+        """Set the callbacks `on_wait` and `on_step_end`, by which `_engine/worker/capacity.py` observes the pool."""
         self.on_wait, self.on_step_end = on_wait, on_step_end
 
     def waits_by_run(self) -> dict[Claim, list[Wait]]:
@@ -80,6 +85,7 @@ class Slots:
 
     def resize(self, size: int) -> None:
         """Change the number of slots. If too few are free, taken slots disappear as they are released."""
+        # At most one of the two ranges is not empty.
         for _added in range(size - self.size):
             self.release()
         for _removed in range(self.size - size):

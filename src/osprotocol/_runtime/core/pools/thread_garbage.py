@@ -3,7 +3,7 @@
 A thread is *retired*, that is ended instead of reused, after its step has raised or was told to stop. Its thread-local
 state is dropped then. But an object in a reference cycle, such as a SQLAlchemy session, keeps its connection and its
 row locks until the next collection. If all steps of the worker wait for those locks, nothing allocates memory, and that
-collection would never come.
+collection would never come. So `threads.py` reports each retired thread to `collect_after`.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ class ThreadGarbageCollector:
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._retired_threads: list[threading.Thread] = []
+        # Whether the background thread that runs `_collect` is alive.
         self._has_collector = False
         self._is_closed = threading.Event()
 
@@ -55,6 +56,7 @@ class ThreadGarbageCollector:
             if not retired_threads:
                 return
             for thread in retired_threads:
+                # The thread's local state is dropped only when it has really ended.
                 thread.join()
             began_s = monotonic_s()
             gc.collect()

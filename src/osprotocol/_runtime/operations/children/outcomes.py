@@ -1,7 +1,8 @@
 """Reads the outcomes of child runs from the store, and formats them for the parent's journal.
 
 An *outcome* is a JSON object with a child's ``runId``, ``status``, ``error`` and ``result``. A parent that is claimed
-again may wait for thousands of children, so the requests of all its branches are collected and answered by one query.
+again may wait for thousands of children, so the lookups of all its branches are answered by one query: `run_child.py`
+adds each with `request_outcome`, `_send_batch` queries them together, and `_deliver_batch` calls their callbacks.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ _MAX_INLINE_RUNS = 200
 
 
 class _Lookup(NamedTuple):
-    """A branch's request for the outcome of a run."""
+    """A run whose outcome a branch needs, and the callback that receives it."""
 
     run_id: str
     callback: Callable[[str | None], None]  # receives the JSON of the outcome, or None if the run has not ended
@@ -43,8 +44,8 @@ def request_outcome(attempt: Attempt, run_id: str, callback: Callable[[str | Non
     The callback receives None if the run has not ended. It is not called if the attempt is over by then.
     """
     pending = attempt.local(_PendingLookups)
-    # The first lookup schedules the batch. Until that is read, the run is not parked, and the outcome queue delivers
-    # nothing, because the batch may contain an earlier outcome.
+    # The first lookup schedules the batch. Until `done` is called, the run is not parked (`is_busy`), and the outcome
+    # queue delivers nothing (`for_outcome`), because the batch may contain an earlier outcome.
     if not pending:
         done = attempt.scheduler.track_work(attempt.pump, is_busy=True, for_outcome=True)
         attempt.worker.loop.call_soon(_send_batch, attempt, done)
@@ -53,6 +54,7 @@ def request_outcome(attempt: Attempt, run_id: str, callback: Callable[[str | Non
 
 def _send_batch(attempt: Attempt, done: Callable[[], None]) -> None:
     """Query the collected lookups once all branches are suspended, and then call `done`."""
+    # `runnable` counts the branches that can still run, and so may add lookups.
     if attempt.scheduler.runnable and not attempt.claim.is_over:
         attempt.worker.loop.call_soon(_send_batch, attempt, done)
         return
@@ -61,6 +63,7 @@ def _send_batch(attempt: Attempt, done: Callable[[], None]) -> None:
     if not attempt.claim.is_over:
         query = partial(read_outcomes, [lookup.run_id for lookup in batch])
         start_read(attempt, query, partial(_deliver_batch, attempt, batch), is_long=len(batch) > _MAX_INLINE_RUNS)
+    # `start_read` holds back the outcome queue itself while its read is in flight.
     done()
 
 
@@ -94,10 +97,13 @@ def outcome_of(state: RunState, result: str | None, error: str | None) -> str:
         error = encode({"type": Withdrawn.__name__, "message": WITHDRAWN_REASON})
     elif state.status is RunStatus.CANCELLED:
         fields["reason"] = state.cancel_reason or "no reason given"
+    # The result comes last, so that its type metadata is at the end of the record. `head[:-1]` drops the closing brace.
     head = encode(fields)
-    # Splice in the stored texts without decoding them, which would drop the result's type metadata.
+    # Splice in the stored texts without decoding them, which would drop the result's type metadata. `head[:-1]` removes
+    # the closing brace, and `with_last_field` adds it again.
     return with_last_field(f'{head[:-1]},"error":{error or "null"},"result":', result or "null")
 
 
 def _was_withdrawn(child: RunState) -> bool:
+    """Return whether a child run was cancelled because it lost a `ctx.first`."""
     return child.cancel_reason == WITHDRAWN_REASON

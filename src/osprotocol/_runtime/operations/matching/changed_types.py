@@ -1,9 +1,15 @@
 """Detects a stored value that still passes validation after a deploy, but would be read with another meaning.
 
-Validation does not notice two kinds of change. If a class is removed from a union, its stored instances may be read as
-another member with similar fields. If a field with a default is renamed, its stored value is ignored and the default is
-used. A value's *provenance*, which is part of its type metadata, names the classes that it had and a checksum of the
-type that wrote it. That makes it possible to stop the run with a mismatch, or to warn, instead.
+Validation does not notice two kinds of change:
+
+    change                               what would happen                        what happens instead
+    ``Cat | Dog`` loses ``Dog``          a stored dog is read as a similar cat    the run stops with a mismatch
+    a field with a default is renamed    the default replaces the stored value    the run stops, until a person accepts
+
+Both are found through the value's *provenance*, a part of its type metadata that names the classes that the value had,
+and has a checksum of the type that wrote it. A rename is *proven* if the ignored key is known to have been a field.
+Otherwise it only causes a warning. `check_type_change` is called after a stored input, result, answer or message is
+loaded.
 """
 
 from __future__ import annotations
@@ -41,11 +47,14 @@ def check_type_change(
     """
     declared = codec.prepare().declared_classes
     provenance = receiver or provenance_of(data)
+    # The type has the same classes and fields as when the value was written.
     if provenance.checksum == declared.checksum:
         return
-    # Unless some class competes with another member of a union, no class can be read as another.
+    # Classes compete if they are members of one union that may read the same JSON. Without such classes, none can be
+    # read as another. An empty checksum means that the value was written without a known type.
     may_confuse_members = provenance.checksum and (provenance.competing_classes or declared.competing_classes)
     if may_confuse_members:
+        # `tag` returns the stored classes that a union no longer has. Its changes to the decoded copy are not needed.
         removed_classes = declared.tag(decode(data), provenance)
         for class_name in removed_classes:
             # Ignore a class that only the sender had, and that the receiving type never declared.
@@ -56,6 +65,7 @@ def check_type_change(
         difference = _rename_difference(key, codec.what, rename)
         if not rename.is_proven:
             attempt.claim.warn_once(f"{difference.text}. {difference.remedy}")
+        # `accepts.renames` has the renames that a person has already accepted for this run.
         elif difference.accept not in attempt.history.accepts.renames:
             attempt.stop_for_mismatch(difference)
             raise Unwind
@@ -75,6 +85,7 @@ def _removed_class_difference(key: str, what: str, class_name: str) -> Differenc
     """Describe a stored instance of a class that its union no longer has. `what` names the stored value."""
     text = f"The stored {what} has a {class_name}, which its type no longer names"
     remedy = f"Keep a class {class_name} in the union; if you renamed it, add: class {class_name}(NewName): pass"
+    # The arguments are the position, what the journal has, what the code has, both in a sentence, and further data.
     return Difference(key, f"a {class_name}", f"a type without {class_name}", text, {}, remedy=remedy)
 
 
@@ -87,14 +98,15 @@ def _rename_difference(key: str, what: str, rename: SuspectedRename, effect: str
     is_unambiguous = len(rename.unread_keys) == len(rename.keys_by_defaulted_field) == 1
     former_name = rename.unread_keys[0] if is_unambiguous else "ITS OLD NAME"
     declarations = "; ".join(
-        f"{name}: Annotated[..., Field(validation_alias=AliasChoices({', '.join(map(encode, [*keys, former_name]))}))]"
-        for name, keys in rename.keys_by_defaulted_field.items()
+        f"{name}: Annotated[..., Field(validation_alias=AliasChoices({', '.join(map(encode, [*json_keys, former_name]))}))]"
+        for name, json_keys in rename.keys_by_defaulted_field.items()
     )
     text = f"The stored {what} has {old_names}, which {rename.owner} no longer reads, and {new_names} would {effect}"
     remedy = f"If you renamed a field of {rename.owner}, declare it as {declarations}"
-    recorded, asked = f"a {rename.owner} with {old_names}", f"a {rename.owner} with {new_names}"
+    recorded_text, current_text = f"a {rename.owner} with {old_names}", f"a {rename.owner} with {new_names}"
     problems = [
         {"path": f"{rename.path}.{name}", "message": "is not a field of its type"} for name in rename.unread_keys
     ]
-    accept = AcceptAs(ACCEPTED_RENAME, digest(f"{recorded} {asked}".encode()))
-    return Difference(key, recorded, asked, text, {"problems": problems}, accept, remedy=remedy)
+    # This is what the answer ``accept`` stores. It depends on the two texts, so rewording them voids stored accepts.
+    accept = AcceptAs(ACCEPTED_RENAME, digest(f"{recorded_text} {current_text}".encode()))
+    return Difference(key, recorded_text, current_text, text, {"problems": problems}, accept, remedy=remedy)

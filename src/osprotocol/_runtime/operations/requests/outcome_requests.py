@@ -2,8 +2,11 @@
 
 The runtime opens such an attention request when it can neither safely execute a call nor safely skip it, such as an
 at-most-once step that a crash has interrupted. The person answers ``retry`` to execute the call, ``skip`` with a value
-to use as its result, or ``accept`` to use the outcome of an earlier call. The caller writes the prompt, and acts on the
-returned `Choice`.
+to use as its result, or ``accept`` to use the outcome of an earlier call.
+
+The callers, `uncertain_calls.py` and `steps/reuse.py`, write the prompt, await `OutcomeRequest.ask`, and act on the
+returned `Choice`. Meanwhile the base class `RequestWait` (`wait.py`) calls `open` inside a commit, and `on_decided` for
+each answer, until that calls `deliver`.
 """
 
 from __future__ import annotations
@@ -82,17 +85,21 @@ class OutcomeRequest(RequestWait):
         try:
             choice: Choice = await self.outcome(is_opened=is_opened)
         except BranchStopped:
+            # The branch was stopped and needs no answer, so cancel the request.
             self.attempt.write_buffer.send(c.Withdraw(self.attempt.claim.epoch, self.position))
             raise
         return choice
 
     def open(self, transaction: Transaction) -> Any:
+        """Open the request, and return the `Decision`; None if a cancel came first and nothing was opened."""
         claim = self.attempt.claim
         if transaction.state(claim.key).cancel == "cancelling" and not self._is_cleanup:
             return None  # a cancel came first, and is delivered to this wait
-        key = transaction.next_request_key()
+        request_key = transaction.next_request_key()
         digest = shown_digest(self._prompt, self._payload)
-        command = c.OpenRequest(claim.epoch, key, "attention", self.position, self._prompt, self._payload, digest)
+        command = c.OpenRequest(
+            claim.epoch, request_key, "attention", self.position, self._prompt, self._payload, digest
+        )
         return transaction.apply(claim.key, command)
 
     def on_decided(self, request: RequestState) -> None:
@@ -100,6 +107,7 @@ class OutcomeRequest(RequestWait):
         try:
             choice = self._choice_in(request)
         except InvalidValueError as error:
+            # The attempt may be lingering, so mark it as executing again before it writes.
             self.attempt.eviction.activate()
             self.attempt.write_buffer.send(c.RejectAnswer(self.attempt.claim.epoch, request.id, str(error)))
         else:
@@ -112,14 +120,17 @@ class OutcomeRequest(RequestWait):
             InvalidValueError: the value given with ``skip`` does not fit the result type.
         """
         answer = decode(request.answer)
+        # The answer is a bare action, such as "retry", or an object such as {"action": "skip", "value": 5}.
         action = answer.get("action") if isinstance(answer, dict) else answer
         if action == "accept":
             return AcceptedRecord(decode(request.payload)["accept"]["digest"])
         if action != "skip":
             return None
+        # Decoding has dropped the answer's type metadata, so append the part that belongs to the value.
         result_json = encode(answer["value"]) + metadata_of_field(request.answer or "", "value")
         loaded = self._result_codec.load(result_json)
         if self._secrets:
             result_json = with_secrets_marked(result_json, loaded, self._secrets)
+        # This keeps away workers of earlier releases that would read the value differently.
         require_format_of_answer(self.attempt, self._result_codec, result_json)
         return GivenResult(result_json)

@@ -1,7 +1,8 @@
 """The in-memory state of an open `ctx.saga` block, and of the undos that its code has registered.
 
 A *block* is one ``async with ctx.saga()`` statement. An *undo* is a compensating step, which runs in the block's
-*rollback* if the code in the block (its *body*) does not complete. Each pass builds this state again.
+*rollback* if the code in the block (its *body*) does not complete. In each pass, `supervisor.py` builds this state
+again.
 """
 
 from __future__ import annotations
@@ -43,8 +44,8 @@ class OpenBlock:
 
     Attributes:
         position: the position of the `ctx.saga` call.
-        body_branch: the branch number in the positions of the body. The rollback has the next number. A retry that
-            starts the block again uses higher numbers, and so gets new idempotency keys.
+        body_branch: the branch number in the positions of the body, such as the 1 in ``3.1.2``. The rollback has the
+            next number. A retry that starts the block again uses higher numbers, and so gets new idempotency keys.
         outer: the block that directly contains this block; None if it is not nested.
         inner_positions: the positions of the open blocks directly inside this block.
         undos: the registered undos, including those of inner blocks that have completed.
