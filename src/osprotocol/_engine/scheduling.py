@@ -28,7 +28,7 @@ class ScheduleActions:
     """The engine's actions on schedules.
 
     In each method, `by` is the name that the caller gives for the person. A server also sets the context variable
-    `acting` to the signed-in user, which is passed on as `actor`.
+    `acting` to the signed-in user, which is passed on as `actor` and takes precedence.
 
     Args:
         worker: the engine's worker, which provides the writer, the readers and the clock even if it executes no runs.

@@ -21,8 +21,8 @@ class WorkerLifetime(NamedTuple):
     Attributes:
         peer: what the worker can execute. Its `seen_at` is the last heartbeat, and its `stopped_at` the beginning of
             the shutdown.
-        status: ``alive`` while the worker is registered, which it still is just after a crash; ``dead`` once the crash
-            was noticed; ``stopped`` after a shutdown.
+        status: ``alive`` while the worker is registered, which it still is just after a crash; ``stopped`` after a
+            shutdown; otherwise ``dead`` or ``evicted``.
         ended_at: when its runs were released for other workers; None until then. Releases up to 0.4.0 do not record
             that.
     """

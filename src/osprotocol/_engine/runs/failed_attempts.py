@@ -98,10 +98,10 @@ def plan_again(key: int, epoch: int, causes: Sequence[str], not_before: int, tra
     history = read_journal(transaction.journal(key))
     plan = plan_retry(history, causes, is_automatic=True)
     # Only failures that the new plan forgets are executed again. Without any, another pass would end the same way.
-    records_to_repeat = [history.recorded[cause] for cause in causes if cause in plan.forgotten]
-    if not records_to_repeat or rollbacks.obstacle_to_retry(transaction, history, plan) is not None:
+    to_repeat = [history.recorded[cause] for cause in causes if cause in plan.forgotten]
+    if not to_repeat or rollbacks.obstacle_to_retry(transaction, history, plan) is not None:
         return False
-    text = f"the failure of {records_to_repeat[0].description} was only replayed, so this attempt now tries that work again"
+    text = f"the failure of {to_repeat[0].description} was only replayed, so this attempt now tries that work again"
     transaction.log(LogRow(key, transaction.now, "info", text, state.attempt))
     _prepare_records(transaction, key, history, plan)
     transaction.apply(key, c.PlanAgain(epoch, plan.forgotten, plan.offered, not_before))

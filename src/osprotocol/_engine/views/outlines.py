@@ -36,6 +36,6 @@ def _outline(row: tuple[Any, ...]) -> Outline:
     # The flags are the boolean fields of `Outline`, from `is_cancelling` on. SQLite returns them as integers.
     run_id, workflow, labels, status, started_at, *flags = row
     title = str(RunLabels.parse_or_empty(labels).title or "")
-    # `readable_datetime` is the conversion that tolerates a damaged time.
+    # A damaged time becomes the start of 1970 instead of raising an error.
     started = None if started_at is None else readable_datetime(started_at)
     return Outline(run_id, workflow, title, status, started, *map(bool, flags))

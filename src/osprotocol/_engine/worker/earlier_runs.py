@@ -47,7 +47,7 @@ class EarlierRunsWarning:
         has_begun = state.epoch > 1 or state.parent is not None
         if has_begun and state.created_at < self._started_at:
             with worker.errors.guard("cannot tell which earlier run continues"):
-                # The ancestors come nearest first, so the last item is the top-level run.
+                # The ancestors come nearest first, so the last item is the topmost run that has not ended.
                 root = [state, *ancestors(state, worker.store.loop_reader.load)][-1]
                 self._workflow_by_run[root.id] = root.workflow
                 self._warn()

@@ -5,8 +5,8 @@ code knows. The database therefore indexes ready runs by *lane*: the workflow, t
 is one.
 
 `Claimer` builds its lanes with `Lanes.of_queues`, narrows them to those that it can use now, and then runs a
-`ReadyRunSearch`. The lanes of a workflow can be costly: `fair_share.py` charges *credit* for runs that other workers
-could claim too.
+`ReadyRunSearch`. What it can use depends partly on its *credit*, which `fair_share.py` charges for runs that other
+workers could claim too.
 """
 
 from __future__ import annotations
