@@ -49,7 +49,7 @@ class WriteConnections:
         }
 
     def take_idle(self) -> Connection | None:
-        """Take the most recently used idle connection; None if there is none."""
+        """Take the most recently used idle connection, so that the others can age; None if none is idle."""
         with suppress(IndexError):
             while True:
                 connection, _ = self._idle.pop()

@@ -147,7 +147,7 @@ class Claim:
         transaction.apply(self.key, c.Record(self.epoch, (entry,)))
 
     def release(self) -> None:
-        """Release the run if the claim still holds, as soon as the store works."""
+        """Ask the worker to release the run as soon as the store works, if the claim still holds."""
         # `state` may already have the epoch of a later claim, which must not be released.
         self.owner.release_claim(self.state.replace(epoch=self.epoch))
 

@@ -59,7 +59,7 @@ class HostedHistory:
             attempt.journal.mark(host, HostedJob(identical_call))
 
     def knows_branch(self, prefix: str) -> bool:
-        """Return whether an earlier pass or attempt recorded anything in the branch with this prefix."""
+        """Return whether an earlier pass or attempt recorded anything under a prefix such as ``2.7.``."""
         return prefix.removesuffix(".") in self._branches
 
     def must_replay(self, identical_call: IdenticalCall) -> bool:

@@ -116,7 +116,7 @@ def _is_in_journal(subject: Subject) -> bool:
 
 
 def _nested_topic(outer_topic: str, subject: Subject) -> str:
-    """Return the digest of an enclosing topic together with a subject. It is marked if either one omits times."""
+    """Return the digest of an enclosing topic together with a subject, prefixed if either omits times."""
     digest = short_digest(f"{outer_topic} {subject.timeless}".encode())
     omits_times = subject.exact != subject.timeless or outer_topic.startswith(TIMELESS_TOPIC_PREFIX)
     return TIMELESS_TOPIC_PREFIX + digest if omits_times else digest

@@ -97,7 +97,6 @@ def outcome_of(state: RunState, result: str | None, error: str | None) -> str:
         error = encode({"type": Withdrawn.__name__, "message": WITHDRAWN_REASON})
     elif state.status is RunStatus.CANCELLED:
         fields["reason"] = state.cancel_reason or "no reason given"
-    # The result comes last, so that its type metadata is at the end of the record. `head[:-1]` drops the closing brace.
     head = encode(fields)
     # Splice in the stored texts without decoding them, which would drop the result's type metadata. `head[:-1]` removes
     # the closing brace, and `with_last_field` adds it again.

@@ -98,8 +98,8 @@ def _rename_difference(key: str, what: str, rename: SuspectedRename, effect: str
     is_unambiguous = len(rename.unread_keys) == len(rename.keys_by_defaulted_field) == 1
     former_name = rename.unread_keys[0] if is_unambiguous else "ITS OLD NAME"
     declarations = "; ".join(
-        f"{name}: Annotated[..., Field(validation_alias=AliasChoices({', '.join(map(encode, [*json_keys, former_name]))}))]"
-        for name, json_keys in rename.keys_by_defaulted_field.items()
+        f"{name}: Annotated[..., Field(validation_alias=AliasChoices({', '.join(map(encode, [*keys, former_name]))}))]"
+        for name, keys in rename.keys_by_defaulted_field.items()
     )
     text = f"The stored {what} has {old_names}, which {rename.owner} no longer reads, and {new_names} would {effect}"
     remedy = f"If you renamed a field of {rename.owner}, declare it as {declarations}"
