@@ -5,7 +5,7 @@ Once the workflow's code reports progress, both sources are ignored. Every store
 reports are throttled, and the interval grows with the elapsed time.
 
 Each `ctx.map` calls `begin_map`, then `count_item` for each finished item, and then `end_map`. A running step calls
-`step_reported`. `ctx.progress` calls `disable` and `store`. `Eviction` calls `flush` before it gives up the run.
+`step_reported`. `ctx.report_progress` calls `disable` and `store`. `Eviction` calls `flush` before the run leaves.
 """
 
 from __future__ import annotations
