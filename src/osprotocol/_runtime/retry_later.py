@@ -1,8 +1,8 @@
 """Carries the delay of a `RetryLater` from a failed step or child run to the retry of the whole run.
 
 A step raises `RetryLater` to request a delay before its next try. If it has no retries left, the run may fail and be
-retried instead, and that retry should honor the delay too. Operations note their failures in the attempt's
-`RequestedDelays`, and the worker's completer reads it when the run fails.
+retried instead, and that retry should honor the delay too. Steps and child runs `note` their failures in the
+attempt's `RequestedDelays`, and `_engine/worker/completer.py` calls `longest_ms` when the run fails.
 """
 
 from __future__ import annotations

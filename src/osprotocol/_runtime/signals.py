@@ -12,7 +12,10 @@ class Unwind(BaseException):
 
 
 class BranchStopped(BaseException):
-    """Ends an operation whose branch was stopped. The user's code gets a `CancelledError`; see `core/groups.py`."""
+    """Ends an operation whose branch was told to end, as when it loses a race or a sibling branch fails.
+
+    The user's code gets a `CancelledError` instead; see `core/groups.py`.
+    """
 
 
 class ChapterEnded(BaseException):
@@ -22,7 +25,8 @@ class ChapterEnded(BaseException):
 
     Attributes:
         data: the input of the next chapter, as JSON.
-        unread: an ordered set with the positions of the requests whose answers the code has not seen.
+        unread: an ordered set with the positions of the requests whose answers the code has not seen. The requests add
+            themselves as this exception unwinds the code, and are carried over to the next chapter.
     """
 
     def __init__(self, data: bytes) -> None:

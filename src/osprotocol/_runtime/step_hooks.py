@@ -1,8 +1,10 @@
 """Runs the `@around_step` hooks around one try of a step, in the worker or in a step process.
 
 A hook is a generator function that gets the current step and yields once. Its ``yield`` returns the step's result or
-raises the step's exception. The result is why `contextlib.contextmanager` cannot drive the hooks. This module also has
-`named_arguments`, which provides `current_step().arguments`.
+raises the step's exception. `contextlib.contextmanager` cannot send a result into a generator, so `HookStack` drives
+the hooks. The worker wraps the step's function in it with `with_hooks`, and a step process uses it directly.
+
+This module also has `named_arguments`, which provides `current_step().arguments`.
 """
 
 from __future__ import annotations
@@ -48,6 +50,7 @@ class HookStack(ExitStack):
         Raises:
             WorkflowDefinitionError: the hook does not yield exactly once.
         """
+        # `running` holds the current step.
         returned = hook(running.get())
         # A hook that has `@contextmanager` returns an object whose attribute `gen` is the generator.
         generator: Any = getattr(returned, "gen", returned)
@@ -65,6 +68,7 @@ class HookStack(ExitStack):
             except StopIteration:
                 return  # The hook has ended after its only `yield`.
             generator.close()  # The hook has yielded a second time.
+        # The hook has not yielded at all, or twice.
         raise WorkflowDefinitionError(f"around_step hook {qualified_name(hook)}", "it must yield exactly once")
 
 
@@ -75,25 +79,25 @@ def with_hooks(definition: StepDefinition, hooks: tuple[Hook, ...]) -> StepDefin
     both still run the step's code. `definition.result.drain` reads those iterators.
     """
 
-    async def finish(entered: HookStack, stack: ExitStack, coroutine: Coroutine[Any, Any, Any]) -> Any:
+    async def finish(hook_stack: HookStack, stack: ExitStack, coroutine: Coroutine[Any, Any, Any]) -> Any:
         with stack:
-            entered.result = await coroutine
-            return definition.result.drain(entered.result)
+            hook_stack.result = await coroutine
+            return definition.result.drain(hook_stack.result)
 
     def call(*args: Any, **kwargs: Any) -> Any:
         with ExitStack() as stack:
-            entered = stack.enter_context(HookStack(hooks))
+            hook_stack = stack.enter_context(HookStack(hooks))
             value = definition.function(*args, **kwargs)
             if isinstance(value, Coroutine):
                 # A sync function has returned a coroutine, so `finish` takes over the open hooks.
-                return finish(entered, stack.pop_all(), value)
-            entered.result = value
-            return definition.result.drain(entered.result)
+                return finish(hook_stack, stack.pop_all(), value)
+            hook_stack.result = value
+            return definition.result.drain(hook_stack.result)
 
     async def call_async(*args: Any, **kwargs: Any) -> Any:
-        with HookStack(hooks) as entered:
-            entered.result = await definition.function(*args, **kwargs)
-            return definition.result.drain(entered.result)
+        with HookStack(hooks) as hook_stack:
+            hook_stack.result = await definition.function(*args, **kwargs)
+            return definition.result.drain(hook_stack.result)
 
     return replace(definition, function=wraps(definition.function)(call_async if definition.is_async else call))
 

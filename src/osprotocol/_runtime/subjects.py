@@ -44,7 +44,7 @@ class Subject(NamedTuple):
     Attributes:
         exact: the digest of the data; empty if the subject is unknown.
         timeless: the digest without dates and times, which may differ in the next pass.
-        has_clock: whether the data contains a time of day or a Unix timestamp.
+        has_clock: whether the data contains a time of day or a Unix timestamp, and not just a date.
     """
 
     exact: str = ""
@@ -76,7 +76,7 @@ def subject_of(content: Any, reader: ContentReader | None = None) -> Subject:
 
 
 IdenticalCallIndex: TypeAlias = dict[str, dict[str, IdenticalCall]]
-"""Identical calls by their `kind`, and then by their `label`."""
+"""Identical calls by their `kind`, a digest of what they share, and then by the `label` that tells them apart."""
 
 
 def index_identical_calls(identical_calls: Iterable[IdenticalCall], into: IdenticalCallIndex) -> None:

@@ -20,7 +20,10 @@ _pending_watchers: dict[str, str] = {
 """The watchers that have not been imported yet, each by a module whose presence shows that its framework is loaded."""
 
 library_task_callbacks: list[Callable[[str], None]] = []
-"""Callbacks that get the name of a library's module when it creates a task in hosted code, outside of steps."""
+"""Callbacks that get the name of a library's module when it creates a task in hosted code, outside of steps.
+
+They are added through `adapters.py`, and `hosting/lineage.py` calls them.
+"""
 
 
 def load_watchers(warn: Callable[[str], None]) -> None:
@@ -28,7 +31,7 @@ def load_watchers(warn: Callable[[str], None]) -> None:
     for framework in [name for name in _pending_watchers if name in sys.modules]:
         watcher = _pending_watchers.pop(framework)
         try:
-            # Import in an empty context. Inside the run's context, a missing internal of the framework would fail the
+            # Import without the run's context variables. With them, a missing internal of the framework would fail the
             # run.
             Context().run(import_module, watcher)
         except ImportError as error:  # the adapter does not support this version of the framework

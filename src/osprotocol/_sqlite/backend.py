@@ -1,7 +1,7 @@
 """`SqliteBackend`: runs the embedded engine on a local SQLite file.
 
 Opening a store also installs the guard that keeps Python's own `sqlite3` module from opening the same file, which could
-damage it.
+damage it (`sqlite3_guard.py`). `Backend` in `_engine/backend.py` documents the arguments of the methods.
 """
 
 from __future__ import annotations

@@ -22,7 +22,11 @@ from osprotocol.errors import ReadOnlyError
 
 _PAGES_PER_BATCH = 1_000
 ReadLock = Callable[[], AbstractContextManager[None]]
-"""Returns a context manager that protects a read from being overwritten, normally `FileLocks.reading`."""
+"""Returns a context manager that keeps other processes from overwriting the pages that a read needs.
+
+It is normally `FileLocks.reading` in `locks.py`. SQLite's own locks are not enough, because a process loses them as
+soon as any of its code closes the file.
+"""
 
 
 def create_partial_file(target: Path) -> Path:
@@ -61,6 +65,7 @@ def backup(source: Path, target: Path, now: int, read_lock: ReadLock = contextli
     partial = create_partial_file(target)
     with translate_errors(source), contextlib.closing(apsw.Connection(str(partial))) as destination:
         copy_into(destination, source, read_lock)
+        # The lambda runs a query of `QUERIES`, by name, on the copy.
         mark_as_backup(lambda name, *values: destination.execute(QUERIES[name], values).fetchall(), source, now)
         # Leave WAL mode, so that the backup is one self-contained file.
         destination.execute("PRAGMA journal_mode = DELETE")
@@ -71,7 +76,8 @@ def backup(source: Path, target: Path, now: int, read_lock: ReadLock = contextli
 def copy_into(destination: apsw.Connection, path: Path, read_lock: ReadLock = contextlib.nullcontext) -> None:
     """Copy the database at `path`, as of one commit, into the empty database `destination`.
 
-    Other processes may write meanwhile. `read_lock` is entered around each batch of pages.
+    Other processes may write meanwhile. SQLite starts the copy over if one commits between two batches of pages, so a
+    large and busy database can take long. `read_lock` is entered around each batch.
     """
     with contextlib.closing(apsw.Connection(str(path), flags=apsw.SQLITE_OPEN_READWRITE)) as source:
         set_busy_timeout(source, BUSY_TIMEOUT_MS)

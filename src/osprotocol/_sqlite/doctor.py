@@ -85,11 +85,13 @@ def _examine_contents(path: Path) -> Iterator[Finding]:
             yield Finding("schema", "note", f"schema version {version}; the next start upgrades it to {SCHEMA_VERSION}")
         else:
             yield Finding("schema", "good", f"schema version {version}")
+        # The check returns at most five problems, or the single row "ok".
         problems = [str(problem) for (problem,) in connection.execute("PRAGMA quick_check(5)")]
         if problems == ["ok"]:
             yield Finding("integrity", "good", "quick_check found no problems")
             if version == SCHEMA_VERSION:
                 yield _examine_audit_log(connection)
+                # This checks the values that are stored apart from their records. The lambda runs a query by its name.
                 yield check_large_values(
                     lambda query, *arguments: connection.execute(QUERIES[query], arguments).fetchall()
                 )
@@ -108,10 +110,11 @@ def _examine_contents(path: Path) -> Iterator[Finding]:
 def _examine_audit_log(connection: apsw.Connection) -> Finding:
     """Verify the hash chain of the audit log, in one snapshot."""
     connection.execute("BEGIN")
+    # The query returns the number and hash of the newest records, here of one. That number is also their count.
     newest = connection.execute(QUERIES["newest_audit"], (1,)).fetchone()
     altered_number = first_tampered_record(lambda query: connection.execute(QUERIES[query]))
     connection.execute("COMMIT")
     if altered_number is not None:
         return Finding("audit", "bad", f"record {altered_number} of the audit log was changed or removed")
-    records, _hash = newest or (0, "")
-    return Finding("audit", "good", f"{records} records, none changed")
+    record_count, _hash = newest or (0, "")
+    return Finding("audit", "good", f"{record_count} records, none changed")

@@ -1,7 +1,8 @@
 """Notices when the files of an open database are deleted or replaced.
 
 SQLite continues to write to such a file without an error, and those commits vanish with the process. `SqliteStore`
-therefore checks before each transaction.
+therefore checks before each write transaction, with ``closely=False``. Other callers, such as the worker's
+`membership.py`, check closely through `SqliteStore.check_file`.
 """
 
 from __future__ import annotations
@@ -24,7 +25,8 @@ class FileCheck:
         real_path: the same file without symbolic links. SQLite puts the other two files beside it.
 
     Attributes:
-        has_lost_file: whether the last check found one of the files deleted or replaced.
+        has_lost_file: whether the last check found one of the files deleted or replaced. The store then keeps its
+            connection open, since it may be the last one that has the log.
     """
 
     def __init__(self, path: Path, real_path: str) -> None:
@@ -45,6 +47,7 @@ class FileCheck:
             StoreError: one of the files was deleted or replaced. This is also logged once.
         """
         folder = self._stat_folder()
+        # Deleting or replacing a file changes the modification time of its folder.
         if folder == self._folder_stat and not closely and not self.has_lost_file:
             return
         self._folder_stat = folder
@@ -62,6 +65,7 @@ class FileCheck:
         self.has_lost_file = False
 
     def _read_identities(self) -> dict[str, tuple[int, int] | None]:
+        """Return the device and inode of each of the three files, by path; None for a missing file."""
         return {path: file_identity(path) for path in self._paths}
 
     def _stat_folder(self) -> tuple[int, int, int] | None:

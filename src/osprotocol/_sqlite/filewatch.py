@@ -1,10 +1,13 @@
 """Watches SQLite's write-ahead log for the commits of other processes, so that an idle process need not poll.
 
-This uses inotify on Linux and kqueue on macOS. Elsewhere there is no watcher, and `ChangeFeed` polls instead.
+This uses inotify on Linux and kqueue on macOS. `ChangeFeed` in `_store/change_feed.py` waits on the watcher's
+descriptor, and calls `drain` when it is readable. Elsewhere there is no watcher, and the feed polls instead.
+`WriteWatcher` in `_store/interface.py` documents the methods.
 
 A watcher's descriptor becomes readable on two kinds of events. The first is the signal that a process sends after its
 commit by touching the log (`FileLocks.signal_commit`). The second is any write to the log, which counts only after
-``report_writes(True)``. Neither watcher `is_exact`, because a writer may die between its commit and its signal.
+``report_writes(True)``. A writer may die between its commit and its signal, so `is_exact` is False: the feed cannot
+rely on signals alone.
 """
 
 from __future__ import annotations
@@ -40,6 +43,7 @@ class _InotifyWatcher:
 
     def report_writes(self, is_on: bool) -> bool:
         events = _IN_CLOSE_WRITE | (_IN_MODIFY if is_on else 0)
+        # Adding a watch for the same file again replaces its mask of events.
         return bool(self._libc.inotify_add_watch(self._descriptor, self._path, events) >= 0)
 
     def fileno(self) -> int:
@@ -66,6 +70,7 @@ class _KqueueWatcher:
     is_exact = False
 
     def __init__(self, path: Path) -> None:
+        # `Any`, because type checkers know kqueue only on the platforms that have it.
         module: Any = select
         self._file = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         self._queue = module.kqueue()
@@ -87,6 +92,7 @@ class _KqueueWatcher:
         return int(self._queue.fileno())
 
     def drain(self) -> None:
+        # Change no watches, take up to 16 events, and do not wait.
         while self._queue.control(None, 16, 0):
             pass
 

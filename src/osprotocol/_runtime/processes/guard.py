@@ -4,7 +4,7 @@ A step process must not outlive its worker, even if the worker is killed. The *g
 process group. It blocks on the *lifeline*, a socket whose other end only the worker holds, and kills the whole group
 when that closes. A thread could not do this, because it cannot act while C code holds the GIL.
 
-A *step process* executes the steps with ``process=True``. The worker's side of it is `_runtime/core/pools/session.py`.
+A *step process* executes the steps with ``process=True``. The worker starts it in `process.py`.
 """
 
 from __future__ import annotations

@@ -1,8 +1,10 @@
 """The messages between a worker and its step process, and how they are framed.
 
 The worker sends a `CallRequest` for each try of a step with ``process=True``, or an exception to stop the current one.
-The process sends back a `ProcessEvent` for each thing that happens. Each message is a pickle, preceded by its length in
-eight bytes. Unpickling is safe because only these two processes have the sockets.
+The process sends back a `ProcessEvent` for each thing that happens. The worker answers only the kind ``callback_url``.
+
+Each message is a pickle, preceded by its length in eight bytes. Unpickling is safe because only these two processes
+have the sockets.
 """
 
 from __future__ import annotations

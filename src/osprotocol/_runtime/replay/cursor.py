@@ -1,9 +1,15 @@
 """Tracks how much of a run's history the current pass has replayed.
 
-A pass has to do two things before it may start anything new. It has to receive each recorded outcome, in journal order,
-so that the code takes the same path as before. And it has to call each *open* operation again, one that has begun but
-has no outcome yet. Making a call at a record's position *claims* that record. A record that is never claimed shows that
-the code has changed; `_runtime/core/accounting.py` checks for that.
+A pass has to do two things before it may start anything new:
+
+- Receive each recorded outcome, in journal order, so that the code takes the same path as before. `Attempt.pump`
+  *delivers* the outcome at `next_position` to the branch that waits for it, and calls `advance`.
+- Call each *open* operation again, one that has begun but has no outcome yet. The attempt sets these with `expect`, and
+  each operation calls `claim` with its position. That is unrelated to a worker's claim on a run.
+
+A record that is never claimed shows that the code has changed; `_runtime/core/accounting.py` checks for that. The
+cursor also holds three other facts about the pass: `awaits_hosts`, `declined_patches` and `continue_positions`. Other
+parts read them directly, and change them through the last three methods.
 """
 
 from __future__ import annotations
@@ -82,13 +88,14 @@ class ReplayCursor:
 
     @property
     def is_past_retry(self) -> bool:
-        """Whether the last delivered outcome was recorded by the current attempt.
+        """Whether the last delivered outcome was recorded by this run, and since its latest retry if it had one.
 
-        An outcome that was kept from an earlier attempt, or inherited from another run, does not count.
+        An outcome that a retry has kept from before the failure, or that was inherited from another run, does not
+        count.
         """
-        last = self.last_delivered
-        # Inherited records have no code version.
-        return last is not None and last.code is not None and last.last.number > self.history.retry_event_number
+        record = self.last_delivered
+        # Inherited records have no code version (`code`). `record.last` is the record's newest event.
+        return record is not None and record.code is not None and record.last.number > self.history.retry_event_number
 
     def is_beside_continue(self, position: str) -> bool:
         """Return whether a branch parallel to `position` has called `ctx.continue_with`.
@@ -110,7 +117,10 @@ class ReplayCursor:
         self.delivered += 1
 
     def skip(self, position: str) -> None:
-        """Skip the `expected` record, which is at `position`, as if the code had received or claimed it."""
+        """Skip the `expected` record, which is at `position`, as if the code had received or claimed it.
+
+        Only `_runtime/operations/sagas/supervisor.py` does this.
+        """
         if position == self.next_position:
             self.advance()
         else:

@@ -3,6 +3,9 @@
 Suppose that a workflow runs ``lock``, then ``ship``, which fails, and then ``unlock`` in a ``finally`` block. The retry
 keeps ``lock``, repeats ``ship`` and reuses the result of ``unlock``, so it ships without the lock. Only the author
 knows which calls undo something, as ``unlock`` does and an alert does not. So the retry continues, and logs a warning.
+
+`_engine/runs/failed_attempts.py` calls `finished_cleanups` when it plans a retry. `_runtime/operations/steps/reuse.py`
+calls `cleanups_in_host` later, when hosted code repeats a failed step. A *call* here is a step or a child run.
 """
 
 from __future__ import annotations
@@ -26,6 +29,8 @@ def finished_cleanups(history: History, plan: RetryPlan) -> list[Recorded]:
     of the branches that the failure stopped counts too. In a `ctx.host`, the journal does not say which task handled
     the failure; see `cleanups_in_host`.
     """
+    # `forgotten` has the positions that the retry executes again, and `offered` those whose outcomes it may reuse. Find
+    # the offered ones that the code reached after it had seen the outcome of a forgotten one.
     followers = set(downstream_of(plan.offered, plan.forgotten))
     reactions = (position for position in plan.offered if position in followers or history.markers.is_cleanup(position))
     return _successful_calls(history.recorded[position] for position in reactions)
@@ -37,7 +42,9 @@ def cleanups_in_host(history: History, failed: Recorded) -> list[Recorded]:
     They may belong to any task, so call this only if an exception handler surrounds the failed call.
     """
     host = host_of(failed.position)
+    # `history.reusable` has the records that the retry has offered.
     in_host = (record for record in history.reusable.by_id.values() if host_of(record.position) == host)
+    # `failed.last` is the event of the failure.
     return _successful_calls(record for record in in_host if record.started_at >= failed.last.at)
 
 

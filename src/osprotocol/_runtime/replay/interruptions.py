@@ -2,8 +2,16 @@
 
 Most steps are recorded only when they end, and their idempotency key derives from their position. If a worker stops
 during a step and the code then changes, a different step could get that position, and with it a key that was already
-used. To prevent that, a worker writes a ``steps.running`` event for slow steps and when it stops, which lists the
-running calls in its digest. If a worker is killed before that, the journal shows only that there was a `Crash`.
+used. The journal has one of two things to prevent that:
+
+- A ``steps.running`` event, which a worker writes for slow steps and when it stops
+  (`_runtime/core/pools/running_steps.py`). Its value lists the steps for people. Its ``digest`` field is no hash here:
+  it holds a JSON list with a `RunningCall` for each step. Such steps are *interrupted*.
+- If the worker was killed before it wrote that, only the fact that there was a `Crash`.
+
+`reader.py` puts both into the `History`, with `running_steps_in` and `crash_at`. A *source version* identifies a
+workflow's code by its declared version, if it has one, and a digest of its source. A *patch* is a call of
+`ctx.patched`.
 """
 
 from __future__ import annotations
@@ -54,7 +62,7 @@ def running_steps_digest(calls: Iterable[RunningCall]) -> str:
 def running_steps_in(event: Event, code: str | None) -> Iterator[Recorded]:
     """Yield a record for each step in a ``steps.running`` event, which the code version `code` has written.
 
-    Releases up to 0.3.0 wrote no digest, so their records have only a position and a name.
+    Old releases only: those up to 0.3.0 wrote no digest, so their records have only a position and a name.
     """
     calls = map(RunningCall._make, decode(event.digest or "[]"))
     # In the event's value, the field "key" has the position.
@@ -63,6 +71,7 @@ def running_steps_in(event: Event, code: str | None) -> Iterator[Recorded]:
         for step in decode(event.value)["steps"]
     )
     for call in calls if event.digest else calls_by_name_only:
+        # The step has no start event of its own, so a copy of the shared event stands in.
         begun = event._replace(position=call.position, name=call.name, digest=None, value=None)
         yield Recorded("step", call.name, call.digest, code, call.source_version, begun=begun, key=call.key)
 
@@ -70,9 +79,9 @@ def running_steps_in(event: Event, code: str | None) -> Iterator[Recorded]:
 class Crash(NamedTuple):
     """A claim that was lost while its code executed, so that steps may have begun without leaving a record.
 
-    Changed code must not continue past the last record unless a person or a patch allows it. The crash stops counting
-    once the code receives an outcome that came after it. The lists and the set are changed in place as later events are
-    read.
+    Changed code must not continue past the last record unless a person or a patch allows it; `Attempt` enforces that.
+    The crash stops counting once the code receives an outcome that came after it (`History.note_outcome`). The lists
+    and the set are changed in place as later events are read.
 
     Attributes:
         source_versions: the source version of the lost claim, followed by those that a person has accepted in its
@@ -80,9 +89,9 @@ class Crash(NamedTuple):
         ended_waits: the positions of the waits (sleeps, requests and child runs) that had ended by the time of the
             crash. The code may have continued from them, because a step does not wait until such an end is recorded.
         patched_positions: the positions from which a patch has kept the run on its old code since the crash.
-        lenient_source_versions: the `source_versions` that stay valid after an upgrade of packages, although their
-            digest covers those packages. These are the version of a claim by a release up to 0.3.0, which never asked
-            after a crash, and a version that a person has accepted for a worker of 0.4.0.
+        lenient_source_versions: old releases only, and otherwise empty. The `source_versions` for `is_excused`: that of
+            a claim by a release up to 0.3.0, which never asked after a crash, and any that a person has accepted for a
+            worker of 0.4.0.
     """
 
     source_versions: list[str | None]
@@ -93,12 +102,13 @@ class Crash(NamedTuple):
     def is_excused(self, workflow: Workflow[..., Any]) -> bool:
         """Return whether an upgrade of packages may be the only difference between `workflow` and the crashed code.
 
-        Releases up to 0.4.0 included the packages installed under the workflow's folder in its source version. So if
-        the workflow imports such packages, and declares the same version as one of the `lenient_source_versions` (or
-        neither declares one), another digest does not prove an edit. The run then continues with the warning
-        `EXCUSED_CRASH_WARNING`. If there was an edit after all, the interrupted step may run again with another
-        idempotency key.
+        Old releases only: those up to 0.4.0 included the packages installed under the workflow's folder in its source
+        version. So if the workflow imports such packages, and declares the same version as one of the
+        `lenient_source_versions` (or neither declares one), another digest does not prove an edit. The run then
+        continues with the warning `EXCUSED_CRASH_WARNING`. If there was an edit after all, the interrupted step may run
+        again with another idempotency key.
         """
+        # This maps the source versions of those releases to today's. It is empty unless such packages make them differ.
         has_packages_in_folder = bool(workflow._source_version_by_former)
         return has_packages_in_folder and (workflow.version or None) in map(version_in, self.lenient_source_versions)
 
@@ -119,6 +129,7 @@ def crash_at(
         recorded: the operations that were recorded before the event, by position.
         answered: the events that had closed requests or ended child runs by then, by position.
     """
+    # Every unfinished operation other than a step is a wait.
     waits = {
         position: record for position, record in recorded.items() if record.completed is None and record.kind != "step"
     }

@@ -50,11 +50,12 @@ class EventCounts:
 
     @property
     def exempt_from_limit(self) -> int:
-        """The number of events that do not count toward the limit on a journal's length.
+        """The number of events that do not count toward the limit on a journal's length, which `Journal` enforces.
 
-        These are patches, accepts, the events that track the waits of child runs, and the events of one wakeup for each
-        child run that has ended.
+        These are the ``patch.taken`` events (patches and markers), accepts, the events that track the waits of child
+        runs, and the events of one wakeup for each child run that has ended.
         """
+        # Each child run's end may wake the parent once, so it excuses at most one event of each of these types.
         wakeup_events = min(sum(self[type] for type in _WAKEUP_EVENTS), self["child.ended"] * len(_WAKEUP_EVENTS))
         return wakeup_events + sum(self[type] for type in (PATCH, ACCEPTED, *_CHILD_TRACKING_EVENTS))
 
@@ -83,6 +84,7 @@ class TimerShifts(NamedTuple):
         """Return a copy that includes one more event, whose type is one of `TIMER_SHIFTS`."""
         if event.type == DELAY_SKIPPED:
             return self._replace(skip_event=event)
+        # What remains besides a resume is "run.paused" (requested) and "run.pause-settled" (in effect).
         if event.type != "run.resumed":
             return self._replace(paused_at=event.at)
         if self.paused_at is None:
@@ -109,7 +111,8 @@ class Accept(NamedTuple):
 
     Attributes:
         source_version: the source version of the code that stopped and asked.
-        value: the JSON of the event. It has the field ``edit`` if the person accepted that edit at every position.
+        value: the JSON of the event. It has the field ``edit`` if the accept covers the same change of the code at
+            every position (`Edit` in `_runtime/calls/edits.py`).
     """
 
     source_version: str | None
@@ -122,7 +125,7 @@ class Accepts(NamedTuple):
     Attributes:
         covers_input: whether the run may continue without the input fields that the code does not know.
         renames: a ``(ACCEPTED_RENAME, digest)`` pair for each renamed field that may take its default.
-        unused: the accepts that were given since the run last recorded an operation, by position.
+        unused: the accepts on which the run has yet to act, by position: it has recorded no operation since.
     """
 
     covers_input: bool = False

@@ -1,13 +1,20 @@
 """`UndoneCalls`: finds the new calls that may repeat an at-most-once call of a discarded saga.
 
-When a retry begins a rolled-back saga again, it discards the saga's records, and leaves an `UndoneCall` marker for each
-call that may not be safe to repeat. A person has to confirm any new call that may repeat one of these.
+When a retry begins a rolled-back saga again, it *discards* the saga's records, and leaves an `UndoneCall` marker for
+each call that may not be safe to repeat. A person has to confirm any new call that may repeat one of these *discarded
+calls*. They are unrelated to `History.undone`, the pool of failed steps that a retry executes again.
 
 Different arguments prove nothing here, because the steps before the call have new results. So every new call of the
-same name is suspected, until the discarded call is *settled*: a new call has the corresponding position in the
-restarted saga, or the same arguments. A wrong suspicion costs only an unnecessary question.
+same name is suspected, until the discarded call is *settled*, which means matched with one new call. A wrong suspicion
+costs only an unnecessary question.
 
-These calls are unrelated to `History.undone`, the pool of failed steps that a retry executes again.
+For example, the saga at ``2`` has called ``charge(7)`` at ``2.1.5``, and begins again with the branch ``2.3``. Then:
+
+- Any ``charge`` at the corresponding position ``2.3.5`` settles the discarded call.
+- So does ``charge(7)`` at another position.
+- ``charge(8)`` at another position is a suspect, unless the discarded call is already settled.
+
+`_runtime/operations/requests/uncertain_calls.py` calls `take`, and records what was settled as `RepeatedCall` markers.
 """
 
 from __future__ import annotations
@@ -58,7 +65,8 @@ class UndoneCalls:
     def take(self, position: str, argument_digests: Iterable[str]) -> Repetition | None:
         """Return the discarded call that the call at `position` may repeat, or None, and note what it settles.
 
-        `argument_digests` has a digest of the call's arguments for each way in which they can be passed.
+        The note is only in memory. `argument_digests` has a digest of the call's arguments for each way in which they
+        can be passed, such as by position or by keyword.
         """
         repetition = self._find(position, argument_digests) if self._arguments_by_position else None
         if repetition is not None:
@@ -68,6 +76,7 @@ class UndoneCalls:
     def _find(self, position: str, argument_digests: Iterable[str]) -> Repetition | None:
         """Match a call by its position in the saga, else by its arguments, else as a mere suspect."""
         arguments_by_position = self._arguments_by_position
+        # There are several if sagas are nested, or if a saga was discarded more than once.
         corresponding = self._markers.earlier_positions(position)
         in_place = tuple(earlier for earlier in corresponding if earlier in arguments_by_position)
         if in_place:
@@ -91,4 +100,5 @@ class UndoneCalls:
 
     def _saga_of(self, position: str) -> str:
         """Return the position of the outermost discarded saga that contains a discarded call."""
+        # The groups come innermost first. A discarded saga's own position is not inside its discarded body.
         return next((group for group in groups_around(position) if not self._markers.is_discarded(group)), position)

@@ -14,7 +14,10 @@ from osprotocol._values.json import decode
 from osprotocol.errors import CorruptDatabaseError
 
 POSTPONED = "step.postponed"
-"""Follows the start event of a step that did not begin after all. Older workers ignore it, and ask a person."""
+"""Follows the start event of a step that did not begin after all, so that a later pass may simply execute it.
+
+Workers of older releases ignore the event. They take the step for interrupted, and ask a person.
+"""
 START_EVENTS = frozenset(
     ("step.started", POSTPONED, "step.retrying", "sleep.started", "request.opened", "request.reused", "child.started")
 )
@@ -24,7 +27,7 @@ OUTCOME_EVENTS = frozenset(
 )
 """The events that record the outcome of an operation, whether a success or a failure."""
 SAGA_FACTS = frozenset((saga_records.STARTED, saga_records.UNDO_REGISTERED, saga_records.COMPLETED))
-"""The events of a saga that replayed code passes at once, without waiting for their turn."""
+"""The events of a saga that replayed code passes at once, without waiting for their turn in the journal's order."""
 SAGA_OUTCOMES = frozenset((saga_records.ROLLING_BACK, saga_records.ROLLED_BACK))
 """The events of a saga that are delivered in journal order, like the outcomes of operations."""
 CANCEL = "cancel.delivered"
@@ -44,7 +47,10 @@ TIMER_SHIFTS = frozenset(("run.paused", "run.pause-settled", "run.resumed", DELA
 THREAD_EVENTS = frozenset((saga_records.THREAD_ABANDONED, saga_records.THREAD_ENDED))
 """The events that track a thread which still executes an abandoned step."""
 ANSWER_EVENTS = frozenset(("request.closed", "child.ended", "child.held"))
-"""The events that report on a request or child run from outside, before the code has received the outcome."""
+"""The events that report on a request or child run from outside, before the code has received the outcome.
+
+``child.held`` says that a child run that is being cancelled has begun to wait.
+"""
 SET_ASIDE_EVENTS = frozenset(("run.retrying", "run.offered"))
 """The events with which a retry or fork takes records from their positions; see `set_aside_by`."""
 
@@ -69,8 +75,10 @@ run."""
 def set_aside_by(event: Event) -> tuple[list[str], list[str] | None]:
     """Return the positions that the event of a retry or fork lists as forgotten, and those it lists as offered.
 
-    Forgotten operations are executed again, and the outcomes of offered ones may be reused. The second list is None for
-    an event of release 0.1, which did not record it and reused only people's answers.
+    Both lose their positions. *Forgotten* operations are executed again, and the outcomes of *offered* ones may be
+    reused by the same call at any position.
+
+    Old releases only: the second list is None for an event of 0.1, which reused only people's answers.
 
     Raises:
         CorruptDatabaseError: the first list is missing, or either is not a list of strings.

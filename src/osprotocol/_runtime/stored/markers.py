@@ -1,11 +1,12 @@
 """Markers: facts that the runtime itself stores in the journal, each at a position and perhaps with a JSON value.
 
-A marker is stored as a ``patch.taken`` event, because older processes copy those into a retry and would drop a new type
-of event. Its class and fields are encoded in the event's name, which has a space, as the names of users' patches
-cannot. The names are in existing databases, so they must not change.
+A marker is stored as a ``patch.taken`` event, like a *patch* (a call of `ctx.patched`), because older processes copy
+those into a retry and would drop a new type of event. Its class and fields are encoded in the event's name, which has a
+space, as the names of users' patches cannot. The names are in existing databases, so they must not change. The position
+and the value are in the event, and not in these classes.
 
 In the classes below, "here" is the marker's position. A *stopped* branch is one that its group has told to end, as when
-it loses a race. *Hosted* code runs in a `ctx.host`.
+it loses a race. The file that a class names has the rule that needs the marker; paths are under `_runtime/`.
 
 To add a marker, write its class, and add it to `Marker` and to `parse_marker` (or, without fields, to
 `_MARKERS_WITHOUT_FIELDS`). Record it with `Journal.mark`, and find it in `History.markers`.
@@ -27,14 +28,17 @@ _PREFIX = "osprotocol "
 
 @dataclass(frozen=True)
 class Cleanup:
-    """A stopped branch was cancelled here. What follows in that branch is its cleanup."""
+    """A stopped branch was cancelled here. What follows in that branch is its cleanup (`core/cancellation.py`)."""
 
     name: ClassVar[str] = "osprotocol cleanup"
 
 
 @dataclass(frozen=True)
 class FinishingStep:
-    """In a run with sagas, this step was executing when its branch was stopped. After a crash, it executes again."""
+    """In a run with sagas, this step was executing when its branch was stopped (`core/groups.py`).
+
+    After a crash, the step executes again.
+    """
 
     name: ClassVar[str] = "osprotocol finishing"
 
@@ -43,7 +47,8 @@ class FinishingStep:
 class ResolvedClauses:
     """A branch was stopped here, and its ``except`` clauses count by the classes that their names resolve to.
 
-    Releases up to 0.5.0 went by the spelling of the names. The marker is stored only where that makes a difference.
+    Releases up to 0.5.0 went by the spelling of the names. The marker is stored only where that makes a difference
+    (`core/groups.py`).
     """
 
     name: ClassVar[str] = "osprotocol resolved"
@@ -51,9 +56,9 @@ class ResolvedClauses:
 
 @dataclass(frozen=True)
 class CountedGeneratedValues:
-    """The run's generated values derive from a counter, and not from their positions as up to 0.2.0.
+    """The run's generated values, such as those of `ctx.uuid()`, derive from a counter.
 
-    The stored name calls generated values "draws".
+    Up to 0.2.0 they derived from their positions (`compat/old_journals.py`). The stored name calls them "draws".
     """
 
     name: ClassVar[str] = "osprotocol draws"
@@ -61,7 +66,7 @@ class CountedGeneratedValues:
 
 @dataclass(frozen=True)
 class UnreadAnswer:
-    """A branch was stopped before it received the answer that is recorded here."""
+    """A branch was stopped before it received the answer that is recorded here (`core/accounting.py`)."""
 
     name: ClassVar[str] = "osprotocol unread"
 
@@ -70,7 +75,7 @@ class UnreadAnswer:
 class QuestionedRejection:
     """The code did not read that the approval here was rejected, so an operator was asked.
 
-    The marker's value has the ``requestId`` of that question.
+    The marker's value has the ``requestId`` of that question (`operations/requests/unread_rejections.py`).
     """
 
     name: ClassVar[str] = "osprotocol rejection"
@@ -78,7 +83,7 @@ class QuestionedRejection:
 
 @dataclass(frozen=True)
 class FirstStep:
-    """The first step of a run with an expiry had to wait.
+    """The first step of a run with an expiry had to wait (`operations/steps/start.py`).
 
     The marker's value, `WAITS` or `BEGUN`, lets the next worker know whether that step has begun.
     """
@@ -92,7 +97,7 @@ class FirstStep:
 class SavesCheckpoints:
     """A step with the name `step` has stored a checkpoint, so its calls look for one.
 
-    The marker's value is the epoch of the claim that stored the checkpoint.
+    The marker's value is the epoch of the claim that stored the checkpoint (`core/pools/checkpoints.py`).
     """
 
     step: str
@@ -104,7 +109,10 @@ class SavesCheckpoints:
 
 @dataclass(frozen=True)
 class DeclinedPatch:
-    """`ctx.patched` returned False here, although the run had not yet passed this position."""
+    """`ctx.patched` returned False here, although the run had not yet passed this position.
+
+    See `operations/matching/patches.py`.
+    """
 
     patch: str
 
@@ -115,7 +123,10 @@ class DeclinedPatch:
 
 @dataclass(frozen=True)
 class OldCode:
-    """A patch stays false here, because a crashed worker may have run the old code or a replay check confirmed it."""
+    """A patch stays false here, because a crashed worker may have run the old code or a replay check confirmed it.
+
+    See `operations/matching/patches.py`.
+    """
 
     patch: str
 
@@ -126,10 +137,10 @@ class OldCode:
 
 @dataclass(frozen=True)
 class HostedJob:
-    """A job without a key has begun in the `ctx.host` here.
+    """A job without a key has begun in the `ctx.host` here (`hosting/hosted_history.py`).
 
-    The idempotency keys of the job's steps depend on the label in `identical_call`, so later passes must give it the
-    same label.
+    The label in `identical_call` distinguishes the job from otherwise identical ones. The idempotency keys of the job's
+    steps depend on that label, so later passes must give the job the same label.
     """
 
     identical_call: IdenticalCall
@@ -141,7 +152,10 @@ class HostedJob:
 
 @dataclass(frozen=True)
 class PositionSwap:
-    """The hosted position here is swapped with the position `other`. Swaps apply in the order of their `number`."""
+    """The hosted position here is swapped with the position `other` (`hosting/renumbering.py`).
+
+    Swaps apply in the order of their `number`.
+    """
 
     number: int
     other: str
@@ -155,7 +169,7 @@ class PositionSwap:
 class AdapterPath:
     """An agent adapter may behave differently from release 0.2.0 at the point in its code that `digest` identifies.
 
-    The marker lets every later pass over a run of that release make the same choice.
+    The marker lets every later pass over a run of that release make the same choice (`adapters.py`).
     """
 
     digest: str
@@ -169,7 +183,7 @@ class AdapterPath:
 class ToolVerdict:
     """The marker's value is the rule that a tool call got from `consent`, or any rule that release 0.3.0 applied.
 
-    `digest` identifies the call, and `number` counts equal calls.
+    `digest` identifies the call, and `number` counts equal calls from 1 (`operations/steps/tool_calls.py`).
     """
 
     digest: str
@@ -184,7 +198,8 @@ class ToolVerdict:
 class ToolCallRecord:
     """The marker's value is the record of an agent's tool call, or a piece of Claude's transcript.
 
-    `digest` identifies the call, and `number` counts equal calls.
+    `digest` identifies the call, and `number` counts equal calls from 1 (`operations/steps/tool_calls.py`). The number
+    is None for a call inside a step, whose digest identifies it within the whole run.
     """
 
     digest: str
@@ -200,7 +215,7 @@ class ToolCallRecord:
 class DiscardedSaga:
     """A retry has dropped the records of the saga here, whose body had the number `branch`.
 
-    A saga that begins later gets a higher branch number, and so new idempotency keys.
+    A saga that begins later gets a higher branch number, and so new idempotency keys (`replay/history.py`).
     """
 
     branch: int
@@ -214,7 +229,8 @@ class DiscardedSaga:
 class OfferedSaga:
     """A retry may reuse the results of the completed saga here, whose body had the number `branch`.
 
-    The marker's value lists the saga's undos. If one of them runs, the results are no longer reusable.
+    The marker's value lists the saga's undos. If one of them runs, the results are no longer reusable
+    (`replay/history.py`).
     """
 
     branch: int
@@ -228,7 +244,7 @@ class OfferedSaga:
 class AbandonedSaga:
     """The saga here has finished its rollback without its code, because a deploy had changed that code.
 
-    The attempt then fails.
+    The attempt then fails (`operations/sagas/abandoned.py`).
     """
 
     name: ClassVar[str] = "osprotocol abandoned"
@@ -236,7 +252,10 @@ class AbandonedSaga:
 
 @dataclass(frozen=True)
 class UndoneCall:
-    """A discarded saga had a call here that may not be safe to repeat. The marker's value has its `Facts`."""
+    """A discarded saga had a call here that may not be safe to repeat (`replay/undone_calls.py`).
+
+    The marker's value has the call's `Facts`.
+    """
 
     name: ClassVar[str] = "osprotocol undone"
 
@@ -268,7 +287,10 @@ class UndoneCall:
 
 @dataclass(frozen=True)
 class RepeatedCall:
-    """The call here repeats the `UndoneCall` at the position `earlier`, so no other call is suspected of that."""
+    """The call here repeats the `UndoneCall` at the position `earlier`, so no other call is suspected of that.
+
+    See `replay/undone_calls.py`.
+    """
 
     earlier: str
 

@@ -130,6 +130,7 @@ class UndoRequest(RequestWait):
         return transaction.apply(claim.key, command)
 
     def on_decided(self, request: RequestState) -> None:
+        """Queue the person's answer for the branch in `ask`. The answer is journaled when the branch receives it."""
         action = _action_in(request.answer)
         self.deliver(request, action, self._answer_entry(action))
 

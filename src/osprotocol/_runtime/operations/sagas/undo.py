@@ -73,6 +73,7 @@ class UndoCall(StepCall):
         return super().entry(type, value, started_at)
 
     def time_limit_stopped(self) -> AbstractContextManager[None]:
+        """Return a context manager that stops the rollback's time limit while the undo waits for its ``limit``."""
         return self._stop_time_limit()
 
     def _take_key(self, recorded: Recorded | None) -> None:

@@ -100,5 +100,5 @@ class PlainTaskCall(StepCall):
         # timer that records long steps calls this method with other ones.
         self._variables.run(self.complete)
         self.redefine(executed_definition)
-        # `complete` may have set `identity`. Only `watch_arguments` needs that, before the first try.
+        # `complete` may have set `identity`, which is not needed once the digest is known.
         self._reload = self.identity = None

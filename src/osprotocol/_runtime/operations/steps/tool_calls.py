@@ -68,9 +68,11 @@ class MarkerStorage:
         self._attempt.journal.after_replay(self, save)
 
     def _fetch(self, text: str, done: Future[str]) -> None:
+        """On the event loop, load the large value of `text`, and complete `done` with the text that carries it."""
         done.set_result(read_large_value_now(self._attempt, text))
 
     def _write(self, data: bytes, is_awaited: bool, done: Future[None]) -> None:
+        """On the event loop, record the marker's value. With `is_awaited`, complete `done` after the commit."""
         write_buffer = self._attempt.write_buffer
         # The format keeps the run from workers of releases up to 0.3.0, which know only `ToolVerdict`.
         if isinstance(self._marker, ToolCallRecord):
