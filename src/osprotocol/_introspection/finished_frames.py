@@ -1,6 +1,8 @@
 """Releases the local variables that an exception keeps alive through its traceback, such as buffers and locks.
 
-README.md in this folder has a row for each guess, with its safe default and what happens if it is wrong.
+A failed step may hold a lock that its retry needs. A stopped branch may hold operations that it never awaited, which
+would be reported as a missing ``await`` if they were freed later. The only guess here is whether a frame has finished,
+before Python 3.13; see README.md in this folder.
 """
 
 from __future__ import annotations
@@ -25,8 +27,8 @@ def clear_finished_frames(error: BaseException, *, spared: BaseException | None 
     """
     seen: set[FrameType] = set()
     for raised in _linked_errors(error, spared):
-        for innermost, _ in walk_tb(raised.__traceback__):
-            frame: FrameType | None = innermost
+        for listed_frame, _ in walk_tb(raised.__traceback__):
+            frame: FrameType | None = listed_frame
             # The frame that caught a cause keeps its callers alive, although no traceback lists them.
             while frame is not None and frame not in seen:
                 seen.add(frame)
@@ -53,7 +55,8 @@ def _clear_if_finished(frame: FrameType) -> bool:
             frame.clear()
             return True
         return False
-    # Here `clear` would close a suspended coroutine. The collector tracks a frame only once its code has ended.
+    # Before Python 3.13, `clear` would close a suspended coroutine. CPython's collector tracks a frame only once its
+    # code has ended.
     if not gc.is_tracked(frame):
         return False
     frame.clear()

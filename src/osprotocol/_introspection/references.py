@@ -3,7 +3,7 @@
 A replay asks this, through `_runtime/calls/used_names.py`, when a record does not match the call at its position: the
 recorded step may be gone, or only come later. `referenced_names` returns a set for membership tests. A step's name is
 the one in the journal, such as ``"billing.charge"``, and a request's name is its prompt. The body of a step or task is
-not searched, since it cannot call operations of this run.
+not searched, since it cannot call operations of this run. `uses_patches` also looks in the set for ``patched``.
 
 A *word* is any name or string in a function's code, and a *namespace* is the dict of a module, class or object. Three
 stages repeat until no new value turns up:
@@ -63,7 +63,7 @@ def referenced_names(function: Callable[..., Any], classifier: Classifier, skipp
     Args:
         function: the workflow's function.
         classifier: tells the kinds of values apart.
-        skipped: the name of a function whose code is not read; empty for none. Callers pass the step that is being
+        skipped: the name of a function whose code is not read; empty for none. A replay passes the step that is being
             called: ``ctx.step(checkout)`` makes a plain function a step, and a step's body is not searched.
     """
     search = _Search(classifier, skipped)
@@ -109,8 +109,9 @@ class _Search:
 
     def names(self) -> set[str]:
         """Return the result of the search."""
-        # Words count, because a prompt is a string, and a function may import a step in its body. But if `charge` is
-        # known to be the step "billing.charge", the word is no evidence of a step that is named "charge".
+        # Words count, because a prompt is a string, and a function may import a step in its body. The Python names of
+        # known steps are left out: if `charge` is the step "billing.charge", that word is no evidence of another step
+        # named "charge".
         return self._callee_names | (self._words - self._step_function_names)
 
     def _is_new(self, value: Any) -> bool:

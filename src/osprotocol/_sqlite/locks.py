@@ -14,6 +14,10 @@ All stores of a process on one file share one `FileLocks`. `SqliteStore` (`store
     to commit   begin_writing, end_writing, signal_commit
     to read     reading
     to close    released
+
+Closing any descriptor of a file drops SQLite's POSIX locks on it. So the last store's `released` closes the `FileLocks`
+only if the program has no apsw connection of its own to the file. Otherwise a later `hold_file` closes them, once they
+are unused. A forked child closes its copies at once.
 """
 
 from __future__ import annotations
@@ -51,16 +55,17 @@ A connection that can lock this range exclusively assumes that it is the only on
 sqlite.org/fileformat2.html#lockbyte.
 """
 _SQLITE_READ_LOCKS_RANGE: Final = 124, 4
-"""The offset and length of SQLite's read locks in the shared-memory file (``-shm``).
-
-While they are held, no process overwrites pages that a reader may need. See sqlite.org/walformat.html#wal_locks.
-"""
+"""The offset and length of SQLite's read locks 1 to 4 in the shared-memory file. Lock 0 is for readers that skip the
+log. While they are held, no process overwrites pages that a reader may need. That holds back checkpoints, so they are
+held only inside `reading`. See sqlite.org/walformat.html#wal_locks."""
 _SQLITE_SHM_IN_USE_RANGE: Final = 128, 1
 """The range in the shared-memory file whose lock shows that the file is in use, so that SQLite does not reset it."""
 _WRITE_LOCK_BYTE: Final = 1 << 62
-"""The byte of the database file that is our write lock. Worker N locks the Nth byte after it while it is alive."""
+"""The byte of the database file that is our write lock. The worker with key N (1 or more) locks the Nth byte after
+it."""
 _PRESENCE_BYTE: Final = _WRITE_LOCK_BYTE - 1
-"""The byte of the database file on which each process that understands `signal_commit` holds a shared lock."""
+"""The byte of the database file on which each `PosixLocks` holds a shared lock, to show that it wants
+`signal_commit`."""
 _SQLITE_WRITE_LOCK_BYTE: Final = 120
 """The byte of the shared-memory file that is SQLite's own write lock, which other programs take too."""
 
@@ -79,8 +84,8 @@ _ASSUME_ALONE_S = 0.025
 class FileLocks(ABC):
     """This process's locks on one database file, shared by all of its stores on that file. Use `hold_file` to get them.
 
-    The class also implements `Liveness` (`_store/interface.py`), in the section "workers" and the first three class
-    attributes. A `worker` is the key of a worker's row. A subclass supplies the system's functions for locking a byte.
+    The class also implements `Liveness` (`_store/interface.py`), with the section "workers" and the constants
+    `is_late`, `ends_with_process` and `revision`. A `worker` is the key of a worker's row.
 
     Args:
         path: the database's real path, without symbolic links. SQLite must already have it open in WAL mode.
@@ -99,6 +104,7 @@ class FileLocks(ABC):
     """None, because no counter shows here that workers have joined or died."""
     is_contended = False
     """Whether the last `begin_writing` had to wait for another process."""
+    # A subclass's constructor sets the next three to the system's functions, which take the offset of a byte.
     _lock_byte: Callable[[int], bool]
     """Locks a byte of the database exclusively, and returns False if another process has it."""
     _unlock_byte: Callable[[int], object]
@@ -203,7 +209,10 @@ class FileLocks(ABC):
 
     @abstractmethod
     def _allow_cleanup(self) -> bool:
-        """Release the locks that prevent SQLite's final cleanup, and return True; False if they must stay held."""
+        """Prepare for closing the store's last connection, and return whether `close` may follow.
+
+        If so, this releases the locks that would keep SQLite from its final checkpoint. Otherwise it changes nothing.
+        """
 
     @abstractmethod
     def close(self) -> None:
@@ -334,7 +343,7 @@ def _touch(path: str) -> None:
     """
     if _IS_MAC:
         os.utime(path)
-    else:  # inotify reports a new timestamp with the same event as the deletion of the file
+    else:  # not `utime`, which inotify reports with the same event as the deletion of the file
         os.close(os.open(path, os.O_WRONLY | os.O_CLOEXEC))
 
 
@@ -374,13 +383,13 @@ def _poll_for_lock(try_lock: Callable[[], bool], deadline: float) -> bool:
     while not try_lock():
         if monotonic_s() >= deadline:
             return False
-        stand_still(pause_s)
+        stand_still(pause_s)  # `time.sleep`
         pause_s = min(2 * pause_s, _LONGEST_PAUSE_S)
     return True
 
 
 _locks_by_file: dict[tuple[int, int] | None, FileLocks] = {}
-"""The locks of each database that this process has open, by the file's device and inode."""
+"""The locks of each database that this process has open, by the file's device and inode (`file_identity`)."""
 _registry_lock = threading.Lock()
 """Guards `_locks_by_file` and the count of stores. It is also held across a fork, so that the child sees them
 consistent."""
@@ -391,6 +400,7 @@ def hold_file(path: Path) -> FileLocks:
 
     The caller must end its use with `FileLocks.released`.
     """
+    # A server such as uWSGI forks without Python's hooks. In such a child, this calls `_forget_after_fork`.
     notice_fork()
     with _registry_lock:
         # Close the locks that had to outlast their stores because the program still had a connection of its own.
@@ -413,7 +423,7 @@ def _count_connections(path: str) -> int:
     """Return how many apsw connections of this process have the file open, except any busy in another thread."""
     count = 0
     for connection in apsw.connections():
-        with contextlib.suppress(apsw.ThreadingViolationError):  # busy in another thread, where it locks again
+        with contextlib.suppress(apsw.ThreadingViolationError):  # apsw cannot be asked for a busy connection's file
             count += connection.filename == path
     return count
 
@@ -427,5 +437,6 @@ def _forget_after_fork() -> None:
         _registry_lock.release()
 
 
+# The first hook holds the registry's lock across a fork. The second runs in the child, where it releases that lock.
 at_fork(before=_registry_lock.acquire, after_in_parent=_registry_lock.release)
 after_any_fork(_forget_after_fork)

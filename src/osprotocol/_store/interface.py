@@ -1,8 +1,11 @@
 """`Store`: the interface that SQLite and PostgreSQL implement for the engine, and the types that it uses.
 
-The engine depends only on this interface, so the same code runs on both databases. An *operation* is a unit of work for
-a transaction, and a *batch* is a list of operations that share one commit. An *external* change is one that another
-process has committed. A *handle* is the `Execution` through which user code follows a run.
+The implementations are in `_sqlite/store.py` and `_postgres/store.py`. `Writer` (`writer.py`) calls the methods for
+writing, `ReaderPool` (`reader_pool.py`) those for reading, and `change_feed.py` those that follow other processes.
+
+An *operation* is a unit of work for a transaction, and a *batch* is a list of operations that share one commit. An
+*external* change is one that another process has committed. A *handle* is the `Execution` through which user code
+follows a run.
 """
 
 from __future__ import annotations
@@ -52,6 +55,8 @@ class CommitBatch:
     def complete(self, transaction: Transaction, store: Store) -> None:
         """Take the changes of a committed transaction, and update the store's counters, cache and timer hint."""
         store.counters.count_commit()
+        # `committed` returns each run's change, and must be called only once. `claimed_runs` is `Transaction.claimed`,
+        # updated with what later operations of the batch did to those runs.
         self.changes = transaction.committed()
         self.claimed = transaction.claimed_runs()
         store.owned.apply_commit(self.changes)
@@ -75,7 +80,9 @@ class CommitBatch:
     def split(self, store: Store) -> None:
         """Commit each half of a failed batch on its own, so that one bad operation does not fail the others.
 
-        The store splits a half again if that fails too. A batch of one operation is left as it is.
+        `Store.commit` calls this if one operation may be at fault: for a damaged SQLite file, or an error of PostgreSQL
+        that is not operational. So a half that fails is split again, down to one operation. Running an operation again
+        clears the error that `fail` has set.
         """
         if len(self.operations) > 1:
             middle = len(self.operations) // 2
@@ -83,10 +90,15 @@ class CommitBatch:
             self.merge(store.commit(self.operations[middle:]))
 
     def merge(self, later: CommitBatch) -> None:
-        """Merge in the batch that was committed right after this one, so that both are reported together."""
+        """Merge in the batch that was committed right after this one, so that both are reported together.
+
+        The changes stay in the order of their commits. `operations` needs no merging: each operation holds its own
+        outcome.
+        """
         # The later batch's external changes come after this batch's own, so they cannot join `external_changes`.
         for changes in (later.external_changes, later.changes):
-            # The worker must begin a claimed run from its newest state, with all its events.
+            # If a run that this batch claimed has changed since, the worker must begin from its newest state, with all
+            # its events.
             for index, (state, events) in enumerate(self.claimed):
                 change = changes.get(state.key)
                 if change is not None:
@@ -158,7 +170,7 @@ class ChangeFilter:
         return True
 
     def is_waiting(self) -> bool:
-        """Return whether anything still expects a change. Unlike in `is_interested`, ended runs do not count."""
+        """Return the same as `is_interested`, except that the handles of runs that have ended do not count."""
         return True
 
     def may_lag(self) -> bool:
@@ -175,7 +187,8 @@ class ChangeFilter:
     def filter_watched(self, runs: set[int], is_served: bool = True) -> set[int]:
         """Return the subset of the run keys `runs` whose changes matter to this process.
 
-        `is_served` says that the runs may belong to workflows whose declared callbacks this process calls.
+        A key does not show its run's workflow. So if this process calls callbacks that workflows declare, all keys are
+        returned. Set `is_served` to False to leave those callbacks out of account.
         """
         return runs
 
@@ -199,9 +212,9 @@ class Store(Protocol):
     read a part's attributes, and only the part assigns them. Each part's class says who calls it, and what resets it.
 
     Attributes:
-        change_filter: says which changes by other processes matter to this one. The engine sets it when it is created.
-        before_commit: called after the operations of each transaction, and again if the batch is decided again. It may
-            add writes. The engine sets it when it begins.
+        change_filter: says which changes by other processes matter to this one. The engine's constructor sets it.
+        before_commit: called after the operations of each transaction, and may add writes. If the store runs a batch
+            again, as after a conflict with another process, it calls this again. The engine sets it as it starts up.
     """
 
     change_filter: ChangeFilter
@@ -294,7 +307,8 @@ class Store(Protocol):
     def commit(self, operations: list[Operation]) -> CommitBatch:
         """Run the operations in one transaction, commit it, and return the outcome. The caller holds `lock`.
 
-        Errors are not raised. A rejected operation gets its `error`, and if the commit fails, every operation does.
+        Errors are not raised. A rejected operation gets its `error`. If the commit fails, every operation does, unless
+        the store can narrow the failure down with `CommitBatch.split`, which makes several transactions.
         """
 
     def commit_alone(self, operation: Operation) -> None:
@@ -314,9 +328,10 @@ class Store(Protocol):
     # ---------------------------------------- writing in the caller's transaction
 
     async def join_within(self, connection: Any, start: Start, quota: Quota) -> tuple[int, str] | None:
-        """Return the key and id of the existing run that a start would join; None if it would join no run.
+        """Return the key and id of the existing run that a start would join; None if a new run must be started.
 
-        The limit's queue is read through `connection`, which belongs to the application and has its open transaction.
+        To *join* is to get an existing run instead of a new one, because the limit `quota` is reached. The runs under
+        that limit are read through `connection`, which belongs to the application and has its open transaction.
         """
 
     async def start_within(self, connection: Any, start: Start) -> tuple[RunState, bool]:
@@ -343,17 +358,25 @@ class Store(Protocol):
         """Listen for other processes' commits for `at_least_s`, and then for as long as the `change_filter` waits."""
 
     def watch(self, key: int) -> None:
-        """Deliver any changes of a run that were skipped before the `change_filter` began to watch that run."""
+        """Deliver any changes of a run that were skipped before the `change_filter` began to watch that run.
+
+        `ChangeRouter.watch` calls this after it has added the run's listener.
+        """
 
     def poll(self) -> dict[int, Change] | None:
-        """Return the new changes of other processes, by run key; None if they cannot be read right now."""
+        """Return the new changes of other processes, by run key; None if they cannot be read right now.
+
+        `change_feed.py` calls this after each signal of a `WriteWatcher`, and on a timer.
+        """
 
     def is_behind(self) -> bool:
         """Return whether there may have been commits since the last `poll`."""
 
 
 class WriteWatcher(Protocol):
-    """A file descriptor that becomes readable when another process signals a commit.
+    """A file descriptor that becomes readable when another process signals a commit, so that `Store.poll` is due.
+
+    `change_feed.py` waits on it. It comes from `_sqlite/filewatch.py` or `_postgres/changes/change_queue.py`.
 
     Attributes:
         is_exact: every commit is signaled, so no polling is needed. This is False for a watch on SQLite's log file,
@@ -368,7 +391,8 @@ class WriteWatcher(Protocol):
     def report_writes(self, is_on: bool) -> bool:
         """Set whether any write to the file counts as a signal, and return whether the setting took effect.
 
-        Such a signal comes before the write's commit is visible.
+        The feed turns this on before it stops polling, to notice even a writer that never signals its commit. Such a
+        signal comes before the write's commit is visible.
         """
 
     def drain(self) -> None:

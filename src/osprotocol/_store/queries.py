@@ -1,9 +1,13 @@
 """Loads the named SQL queries from the ``sql`` folders, and fills in their placeholders.
 
-All other code runs a query by its name. The queries in ``_store/sql`` work on both databases, and each store's own
-``queries.sql`` adds to them or overrides them. A placeholder such as ``{runs}`` stands for a shared condition, or for a
-column list that is derived from the fields of a state class, so that the two cannot drift apart. In a condition, the
-comment ``/* indexed */`` makes PostgreSQL use the partial index with that predicate.
+Most code runs a query by its name; list views build their own SQL from a `Dialect`. The queries in ``_store/sql`` work
+on both databases, and each store's own ``queries.sql`` adds to them or overrides them. A *placeholder* such as
+``{runs}`` stands for a shared condition, or for a column list that is derived from the fields of a state class, so that
+the two cannot drift apart. Each store calls `load_queries` once.
+
+`_postgres/queries.py` then translates the result for PostgreSQL, and must list every new table. It also expands the
+hint ``/* indexed */ (predicate)``, so that the planner uses the partial index with that predicate. The predicate must
+follow the comment, in parentheses with none nested. To SQLite, the hint is only a comment.
 """
 
 from __future__ import annotations
@@ -35,8 +39,11 @@ _SHARED_FILES = (
 )
 """The files in ``_store/sql``. A new file must be listed here."""
 DEATHS = "deaths & 1023"
-"""SQL for the count in the column ``deaths``. On PostgreSQL, the column's other bits hide a run from old workers: see
-version_8.sql."""
+"""SQL for how many workers in a row have died while they executed a run: the low bits of the column ``deaths``.
+
+On PostgreSQL, the other bits hide a run from old workers (version_8.sql). The text must begin with the column, because
+`current_run_columns` puts a table's name before it.
+"""
 _LARGE_REQUEST_COLUMNS = ("payload", "schema", "answer")
 """The large columns of a request. The placeholder ``{questions}`` selects NULL in their place."""
 _STEP_LIMIT_DUE_AT = "(SELECT due_at FROM step_limits WHERE due_at IS NOT NULL ORDER BY due_at LIMIT 1)"
@@ -47,26 +54,45 @@ claim reads another queue's backlog."""
 _MAY_EXPIRE = "/* indexed */ (expires_at IS NOT NULL) AND started_at IS NULL AND ended_at IS NULL"
 """Whether a run has an expiry and has not begun yet."""
 _IS_KEPT = "/* indexed */ (keep_us IS NOT NULL) AND ended_at IS NOT NULL AND ended_at + keep_us > 0"
-"""Whether a run has ended and has a retention period (``keep=``). `_postgres/queries.py` searches for the text
-``keep_us > 0``."""
+"""Whether a run has ended and has a retention period (``keep=``).
+
+The last test is always true, but keep its spelling. While an upgrade builds its indexes, `_postgres/queries.py` finds
+the text ``keep_us > 0`` and adds a condition that avoids reading all runs.
+"""
 _IS_READY = "{place} IS NOT NULL"
-"""Whether a worker may claim a run. ``{place}`` is the column ``ready_at``, as the store's index spells it."""
+"""Whether a worker may claim a run. ``{place}``, its place in the queue, becomes `indexed_ready_at` in
+`load_queries`."""
 _IS_READY_CHILD = f"{_IS_READY} AND parent IS NOT NULL"
 _READY_SINCE = "CASE WHEN ready_at = created_at - head_start - 1 THEN updated_at ELSE ready_at + head_start END"
-"""SQL for when a run became ready. ``ready_at`` is only a sort key: it is lowered by ``head_start``, and an answered
-run is queued at one microsecond before its creation (see `_lifecycle/transition.py`)."""
+"""SQL for when a run became ready. ``ready_at`` is only a sort key (`_lifecycle/transition.py`).
+
+Normally it is that instant minus ``head_start``, a start option that queues a run as if it had waited that much longer.
+An answered run is queued as if it were ready a microsecond before its creation, so its ``updated_at`` is used.
+"""
 IS_RETRYING = "r.retrying LIKE '[' || r.epoch || ',%' AND r.pause_at IS NULL"
-"""Whether the unfinished run ``r`` is retrying: see _lifecycle/retries.py."""
+"""Whether the unfinished run ``r`` is retrying after a failure, and is not paused.
+
+The column ``retrying`` is a JSON list, which is valid only if it begins with the run's epoch (`_lifecycle/retries.py`).
+"""
 _STEP_WAITS_SINCE = f"""CASE WHEN r.format >= {STEP_LIMITS} AND r.ended_at IS NULL
 THEN (SELECT min(since) FROM step_waits WHERE run = r.key AND reserved_until IS NULL) END"""  # noqa: S608 - a number
-"""Since when steps of the run ``r`` have waited for a limit; NULL if none does."""
+"""Since when steps of the run ``r`` have waited for a limit; NULL if none does. A try with a reserved slot does not
+count."""
 _STEP_LIMIT_STATE = """l.name, l.runs, l.starts, l.per_ms, l.paused_until, l.due_at,
 (SELECT count(*) FROM step_slots WHERE line = l.line),
 (SELECT count(*) FROM step_waits WHERE line = l.line AND reserved_until >= l.due_at)"""
-"""The columns of the row ``l`` of ``step_limits``, in the order of the fields of `LimitState`."""
+"""The columns of the row ``l`` of ``step_limits``, in the order of the fields of `LimitState`.
+
+``line`` is the name of the limit's queue. The two counts are the slots in use, and the slots that are reserved for
+woken tries until the limit's next timer or longer.
+"""
 _OUTLINE = f"""id, workflow, labels, status, started_at, cancel <> 'none', pause_at IS NOT NULL, {IS_RETRYING},
 attempt = 0 AND coalesce(wake_at, retry_at) IS NOT NULL, executing = 0 AND {_STEP_WAITS_SINCE} IS NOT NULL"""
-"""The columns of the run ``r``, in the order of the fields of `Outline`."""
+"""The columns of the run ``r``, in the order of the fields of `Outline`, the summary that a parent shows of a child.
+
+The labels supply its title. The last five are `is_cancelling`, `is_paused`, `is_retrying`, `is_scheduled` and
+`waits_for_step_limit`.
+"""
 IN_PAST_CHAPTER = """EXISTS (
   SELECT 1 FROM runs p JOIN journal chapter ON chapter.run = p.key AND chapter.number = p.chapter
   JOIN journal started ON started.run = r.key AND started.number = 1
@@ -76,8 +102,12 @@ IN_PAST_CHAPTER = """EXISTS (
 _IS_UNPAUSED_CHILD = """/* indexed */ (parent IS NOT NULL) AND ended_at IS NULL AND status <> 'awaiting'
 AND NOT (status = 'pending' AND pause_at IS NOT NULL)
 AND NOT (children_paused_at IS NOT NULL AND owner IS NULL AND ready_at IS NULL)"""
-"""Whether a run is an unfinished child that is not ``awaiting``, was not paused before it began, and does not only wait
-for paused children of its own."""
+"""Whether a run is an unfinished child to which none of these applies, in the order of the SQL's lines:
+
+- It is ``awaiting``.
+- It was paused before it began.
+- It only waits for paused children of its own.
+"""
 AUDIT_COLUMNS = "id, at, by, via, action, run, request, detail, hash, (SELECT text FROM audit_texts WHERE id = a.id)"
 """The columns of the audit record ``a``, and its separately stored text, as `entry_of_row` reads them."""
 
@@ -174,11 +204,12 @@ def load_queries(
         "{requests_values}": ", ".join("?" * len(REQUEST_COLUMNS)),
         # The placeholders that end in "_taken" are the SET clauses of upserts.
         "{requests_taken}": ", ".join(f"{column} = excluded.{column}" for column in REQUEST_COLUMNS if column != "key"),
+        # The columns of the request ``q``, with NULL for the large ones.
         "{questions}": ", ".join(
             "NULL" if column in _LARGE_REQUEST_COLUMNS else f"q.{column}" for column in REQUEST_COLUMNS
         ),
         "{schedules}": ", ".join(Schedule._fields),
-        # A stored workflow name may end in marks that hide the schedule from older workers.
+        # A stored workflow name may end in spaces (`NEWER`), which hide the schedule from older workers.
         "{schedules_read}": ", ".join(Schedule._fields).replace("workflow", f"rtrim(workflow, '{NEWER}')"),
         "{schedules_values}": ", ".join("?" * len(Schedule._fields)),
         "{schedules_taken}": ", ".join(f"{column} = excluded.{column}" for column in Schedule._fields[1:]),
@@ -188,7 +219,8 @@ def load_queries(
         queries |= read_queries("_store", file_name)
     queries |= read_queries(package, "queries.sql")
     _assemble_ready_searches(queries)
-    # This comes last, because the fragments above contain placeholders too.
+    # This comes last, because the searches contain placeholders too. It is one pass in the order of the table, so list
+    # an entry whose SQL contains a placeholder before that placeholder's own entry.
     for placeholder, sql in sql_by_placeholder.items():
         queries = {name: query.replace(placeholder, sql) for name, query in queries.items()}
     return queries
@@ -197,7 +229,8 @@ def load_queries(
 def _assemble_ready_searches(queries: dict[str, str]) -> None:
     """Complete the three searches for ready runs, in place, and remove the two entries that are only fragments of them.
 
-    The text of ``ready_runs`` is also the template of ``ready_children``.
+    Their three placeholders are not in the table of `load_queries`: two stand for fragments from the ``sql`` files, and
+    ``{is_ready}`` differs between the searches. The text of ``ready_runs`` is also the template of ``ready_children``.
     """
     lanes_sql = queries.pop("with_ready_lanes")
     selected_sql = queries.pop("and_is_selected")

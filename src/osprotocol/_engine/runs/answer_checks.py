@@ -2,7 +2,7 @@
 
 `decide` sees only one run and its open requests. These functions also read child runs and closed requests.
 `_engine/run_commands.py` calls them in the transaction of the answer: `check_no_approval_below` before the command,
-`raise_if_decided` if the command finds no open request, and `log_answer` after it.
+`raise_if_decided` if the command is rejected, and `log_answer` after it.
 
 A `Vote` approves or rejects, and a `Respond` gives a value. An *interrupt* is an input request that also accepts a
 vote, meaning True or False, such as the request that LangGraph's ``interrupt()`` opens. See `_lifecycle/interrupts.py`.
@@ -30,10 +30,10 @@ def check_no_approval_below(transaction: Transaction, run: RunState, command: c.
     """
     if not isinstance(command, c.Vote) or command.request_id is not None:
         return
-    # These are the requests that the vote could go to: approvals and interrupts.
+    # The vote goes to the run's open approvals, or to its interrupts only if no approval is open.
     if not any(map(is_interrupt, open_requests_for(run.requests, ("approval",)))):
         return
-    # The query returns the run and all its descendants.
+    # The query returns the run and all its descendants. The run has no open approval, so any below is a descendant's.
     unfinished = [key for key, _, ended_at in transaction.rows("family", run.key) if ended_at is None]
     transaction.preload(unfinished)
     requests = (request for key in unfinished for request in transaction.state(key).requests)
@@ -48,8 +48,8 @@ def check_no_approval_below(transaction: Transaction, run: RunState, command: c.
 def raise_if_decided(transaction: Transaction, key: int, command: c.Vote | c.Respond | c.Delegate) -> None:
     """Raise the error that says how the run's last request of the matching kind was decided; else return.
 
-    The caller has found no open request for an answer, and raises that less helpful error if this returns. `key` is the
-    key of the run.
+    The caller's answer named no request, and was rejected with `RequestNotFoundError` or `InvalidTransitionError`. The
+    caller raises that less helpful error if this returns. `key` is the key of the run.
     """
     kinds = _request_kinds_of(command)
     requests = [request for request in transaction.requests(key) if counts_as(request, kinds)]
@@ -66,7 +66,7 @@ def _request_kinds_of(command: c.Vote | c.Respond | c.Delegate) -> tuple[str, ..
         return ("approval",)
     if isinstance(command, c.Respond):
         return ("input", "attention")
-    return ("approval", "input")
+    return ("approval", "input")  # for a `Delegate`
 
 
 def log_answer(transaction: Transaction, command: c.Command, decision: Decision) -> None:
@@ -84,6 +84,7 @@ def log_answer(transaction: Transaction, command: c.Command, decision: Decision)
     # A large answer is no short refusal such as "no".
     if isinstance(command, c.Respond) and is_large(command.answer):
         return
+    # An interrupt is an input, so one recorded vote or response has set its answer.
     answer = decode(decision.reply.answer)
     if isinstance(command, c.Vote):
         level, description = "info", str(answer)

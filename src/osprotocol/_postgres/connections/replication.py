@@ -2,7 +2,8 @@
 
 A commit can be visible without being replicated if its wait for the standby was cancelled or terminated, or if the
 primary has restarted. The write-ahead log is replicated in order, so any later commit that does wait covers it. Code
-that acts on rows without committing anything must call `Replication.wait_until_durable` instead.
+that acts on rows without committing anything must wait explicitly. Outside this store, it calls
+`Reader.require_durable`, and the end of the reader's snapshot then calls `Replication.wait_until_durable`.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ Reloading the server's configuration can add one. Each heartbeat checks again.
 class _WithoutStandby(NamedTuple):
     """The server that had no synchronous standby when this process last checked."""
 
-    server: str  # as `Connection.server`; empty if the server had a standby
+    server: str  # as `Connection.server`; empty, which matches no server, if it had a standby or is unchecked
     seen_at_s: float  # on the monotonic clock
 
 
@@ -43,4 +44,5 @@ class Replication:
         """
         server, seen_at = self._without_standby
         if server != connection.server or monotonic_s() - seen_at > _NO_STANDBY_TTL_S:
+            # `wait_for_standby` does the waiting, and returns whether the server has a synchronous standby.
             self.record_standby(connection, connection.wait_for_standby())

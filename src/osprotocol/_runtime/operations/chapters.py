@@ -25,27 +25,39 @@ _RECORD_NAME = "continue_with"
 async def end_chapter(attempt: Attempt, branch: Branch, args: tuple[Any, ...], kwargs: dict[str, Any]) -> NoReturn:
     """End the chapter at the branch's next position. `args` and `kwargs` are the input of the next chapter.
 
+    A replay makes this call again, and finds its record. So a check that could reject the call applies only if
+    `is_new`: an earlier release may have accepted the recorded call.
+
     Raises:
-        InvalidValueError: the arguments do not fit the workflow's parameters.
+        ChapterEnded: the call has succeeded.
+        InvalidValueError: the arguments do not fit the workflow's parameters, or `report_losses` rejects them.
         InvalidOptionError: the call is inside a block of `ctx.saga`.
-        ChapterEnded: in every other case.
+        Unwind: the journal has another call at this position, or the attempt ended during a wait.
+        BranchStopped: another branch stopped this branch during a wait.
     """
     if attempt.sagas is not None and attempt.sagas.is_in_block(branch.position):
         raise InvalidOptionError("ctx.continue_with", "would lose the undos of ctx.saga(); call it after the block")
-    data, losses = attempt.claim.workflow.parameters.dump_with_losses(args, kwargs)
-    attempt.write_buffer.require_format_of(data)
+    # The losses are the parts of the arguments that do not survive being stored as JSON.
+    next_input, losses = attempt.claim.workflow.parameters.dump_with_losses(args, kwargs)
+    # Raise the run's format if the input needs that, so that workers too old to read it leave the run alone.
+    attempt.write_buffer.require_format_of(next_input)
     position = branch.next_position()
+    # The call is recorded with the kind "value", like `ctx.now()`. Its name tells it apart.
     is_new = check_recorded(attempt, position, OperationCall("value", _RECORD_NAME)) is None
-    # Settle rejected approvals that the code has ignored now, because the next chapter would not know of them.
+    # If the code has ignored a rejected approval, warn or wait for an operator now, because the next chapter would not
+    # know of it. The text names this call in the message.
     await settle_unread_rejections(attempt, branch, "its next chapter", is_new=is_new)
-    if is_new and losses:  # only for a new call: an earlier release may have accepted a recorded one
+    if is_new and losses:
+        # This warns, but raises if the workflow is strict or a field is excluded. `what` names the input in messages.
         report_losses(attempt, attempt.claim.workflow.parameters.what, list(losses), is_input=True)
-    # The next chapter's input is fixed now, so whatever other branches change from here on is lost.
+    # The next input is fixed now, so later changes by parallel branches do not reach the next chapter. Those branches
+    # learn that from `ReplayCursor.is_beside_continue`: they then withhold their answer to a client's call, and warn of
+    # a late result. Several branches may get here; the call of a stopped branch does not count.
     if not branch.is_stopped:
         attempt.cursor.set_continue_positions((*attempt.cursor.continue_positions, position))
     if is_new:
         # A cancel that has already arrived is delivered at this boundary. Once the call is recorded, a replay skips the
-        # boundary, so that a later cancel is not delivered here.
+        # boundary, so that a later cancel is not delivered here. No effect follows, so no commit has to be awaited.
         await attempt.pass_boundary(branch, durable=False)
         attempt.journal.record(c.Entry("value.recorded", position, _RECORD_NAME))
-    raise ChapterEnded(data)
+    raise ChapterEnded(next_input)

@@ -50,6 +50,8 @@ def _is_set_to_autocommit(bind: Engine | Connection) -> bool:
     # With a listener for the `begin` event, the application may send BEGIN itself.
     if bind.dialect.name == "sqlite" and bind.dispatch.begin:
         return False
+    # SQLAlchemy keeps the `isolation_level` of `create_engine` in this private attribute. An execution option overrides
+    # it.
     engine_isolation_level = getattr(bind.dialect, "_on_connect_isolation_level", None)
     return str(bind.get_execution_options().get("isolation_level", engine_isolation_level)).upper() == "AUTOCOMMIT"
 
@@ -66,7 +68,8 @@ def call_in_transaction(factory: Callable[[], Any], receipt: Receipt, function: 
     with new_session(receipt.step, factory, is_async=False) as session:
         stored_result = _claim(session, receipt)
         if stored_result is not None:
-            # This commit waits until the earlier try's receipt has been replicated.
+            # The receipt was read with an UPDATE that changes nothing, so this commit waits until the earlier try's
+            # receipt has been replicated.
             session.commit()
             return receipt.load(stored_result)
         with _without_commits(session, receipt):
@@ -91,16 +94,17 @@ async def call_in_transaction_async(
 def _claim(session: Session, receipt: Receipt) -> str | None:
     """Insert the receipt and return None, or return the stored result of an earlier try.
 
-    If the table of receipts is missing, create it and try once more.
+    The inserted row is also a lock, on which an overlapping try waits; this is unrelated to a worker's claim of a run.
+    If the table of receipts is missing, create it and insert once more.
     """
     creation_failure = None
-    for is_first in (True, False):
+    for may_create_table in (True, False):
         _check_not_autocommit(session.connection(), receipt)
         try:
             return receipt.claim(partial(_execute, session))
         except MissingTableError:
             session.rollback()
-        if is_first:
+        if may_create_table:
             try:
                 session.execute(text(CREATE_TABLE))
                 session.commit()
@@ -115,16 +119,23 @@ def _check_not_autocommit(connection: Connection, receipt: Receipt) -> None:
     driver = connection.connection.dbapi_connection
     is_autocommit = getattr(driver, "autocommit", None) is True
     if connection.dialect.name == "sqlite":
-        # Without an isolation level, the driver begins no transaction. An event of the engine may have begun one.
-        is_manual = is_autocommit or getattr(driver, "isolation_level", "") is None
-        is_autocommit = is_manual and not getattr(connection.connection.driver_connection, "in_transaction", False)
+        # Without an isolation level, the driver begins no transaction. That is fine if an event of the engine has begun
+        # one. For an async driver, `dbapi_connection` is SQLAlchemy's adapter, and `driver_connection` the real
+        # connection.
+        driver_sends_no_begin = is_autocommit or getattr(driver, "isolation_level", "") is None
+        is_autocommit = driver_sends_no_begin and not getattr(
+            connection.connection.driver_connection, "in_transaction", False
+        )
     if is_autocommit:
         raise _autocommit_error(receipt.step)
 
 
 @contextmanager
 def _without_commits(session: Session, receipt: Receipt) -> Iterator[None]:
-    """Reject any commit in the block, because the receipt must be committed with all rows and the result."""
+    """Reject any commit in the block, because the receipt must be committed with all rows and the result.
+
+    A rollback needs no listener: it removes the receipt, which `Receipt.complete` notices.
+    """
     problem = "it must not commit, because its transaction commits when it returns; use flush()"
     connection = session.connection()
 
