@@ -1,17 +1,20 @@
 """Works out which runs other workers can execute, and with which code, from their rows in the table of workers.
 
 During a deploy, workers with old and new code share one database. A worker needs to know about the others, for example
-to leave a run to a worker whose code still matches its journal. `definitions_elsewhere` answers that question.
+to leave a run to a worker whose code still matches its journal. `definitions_elsewhere` answers that question. The
+functions that end in ``_in`` parse the JSON columns, and cache their results, which callers must not modify.
+`silent_since` says whether a heartbeat is overdue.
 
-A workflow's *code* is a string that identifies its version. A worker can know a workflow in four degrees:
+A workflow's *code* is a string that identifies its version. The column ``accepts`` has a `Definition` for each workflow
+that the worker has *imported*. Two independent facts can hold for such a workflow:
 
-- *Imported*: it has the definition. The JSON column ``accepts`` lists these by name, with the fields of `Definition`.
-- *Served*: the queue that the workflow declares is among the worker's, which are in the column ``queues``.
-- A *target*: the worker was started for this workflow, or for all, whether or not it serves that queue.
-- *Selected*: both served and a target. The column ``workflows`` has the code of each of these by name.
+- It is *served*: the queue that it declares is one of the worker's queues.
+- It is a *target*: the worker was started for this workflow, or for all.
 
-A worker executes a run if it serves the run's queue, and the run or an ancestor belongs to one of its targets. Rows of
-earlier releases lack some columns and fields. Parsed columns are cached, so callers must not modify the results.
+The column ``workflows`` has the *selected* workflows, for which both hold. A worker executes a run if it serves the
+run's queue, and the run or an ancestor belongs to a target. `Peer.definition_for` must agree in this with the worker's
+own claims (`_engine/worker/claimer.py`, where ``selected`` means the targets). Rows of earlier releases lack some
+columns and fields.
 """
 
 from __future__ import annotations
@@ -31,12 +34,11 @@ from osprotocol._values.json import decode_or
 RunLoader: TypeAlias = Callable[[int], RunState | None]
 """Returns the state of the run with a given key, or None if there is no such run."""
 _REQUIRED_FIELDS = 3
-"""The number of fields of `Definition` that a valid entry in the column ``accepts`` has at least."""
+"""How many fields a valid entry in the column ``accepts`` has at least: `code`, `input_code` and `version`."""
 STARVED = ""
-"""The key under which the column ``accepts`` lists a worker's stuck runs.
-
-No workflow has this name, so older releases ignore the entry.
-"""
+"""The key under which the column ``accepts`` lists the runs that are *starved*: the steps that wait for them hold all
+the threads, processes or slots that they need (`_engine/worker/starvation.py`). No workflow has this name, so older
+releases ignore the entry. `CONFIRMED_PAUSES_KEY` in `_store/pauses.py` is another such key."""
 
 
 class Definition(NamedTuple):
@@ -51,7 +53,7 @@ class Definition(NamedTuple):
         schedule: the rule and time zone that the workflow declares, if the worker stores schedules.
         is_target: whether the worker was started for this workflow, or for all workflows, whatever its queue.
         module: where the workflow is defined; empty for an earlier release.
-        source: the code together with a digest of the source, if the workflow has a version; see `source_version`.
+        source: `code` plus a digest of the source text, if the workflow has a version; see `source_version`.
         has_callbacks: whether the workflow's decorator has callbacks. An earlier release does not say, so the default
             is True.
     """
@@ -100,7 +102,8 @@ class Peer(NamedTuple):
 
     def serves(self, workflow: str, queue: str) -> bool:
         """Return whether the worker has imported a workflow, and serves the queue that a start has chosen for it."""
-        # A recent worker without a list of queues is the worker of a test, which serves all queues.
+        # No list of queues means all queues for a recent worker, which is then that of a test. For a worker of the
+        # first format, `queues_in` derives the queues from its workflows.
         if self.queues is None and self.format > FIRST_FORMAT:
             return workflow in imported_definitions_in(self.accepts)
         return workflow in imported_definitions_in(self.accepts) and queue in queues_in(self.queues, self.accepts)
@@ -134,11 +137,11 @@ class Peer(NamedTuple):
         definition = self._definition_in_queue_of(run)
         if definition is None or run.format > self.format:
             return None
-        selected, _ = definitions_in(self.workflows, self.accepts)
-        # The run's workflow, or that of an ancestor, may be a target whose declared queue the worker does not serve.
-        if run.workflow not in selected:
-            selected = _with_targets(selected, self.accepts)
-        return definition if is_selected(run, selected, load) else None
+        targets, _ = definitions_in(self.workflows, self.accepts)
+        # The selected workflows are only the served targets. Unless they settle the question, add the other targets.
+        if run.workflow not in targets:
+            targets = _with_targets(targets, self.accepts)
+        return definition if is_selected(run, targets, load) else None
 
 
 def codes_in(workflows: str) -> dict[str, Any]:
@@ -151,9 +154,9 @@ def codes_in(workflows: str) -> dict[str, Any]:
 
 @lru_cache(maxsize=256)
 def definitions_in(workflows: str, accepts: str | None) -> tuple[frozenset[str], dict[str, Definition]]:
-    """Return the names of a worker's selected workflows, and the definitions of all workflows in its queues.
+    """Return two things from a worker's row: the names of its selected workflows, and its served definitions by name.
 
-    The worker executes a workflow that it has not selected only as a descendant of one that it has.
+    The second may have more workflows: those that are no targets, which the worker executes only as descendants of one.
     """
     codes = codes_in(workflows)
     # Old releases only: these stand-ins remain where ``accepts`` has no entry. Such a row does not say whether a code
@@ -192,7 +195,7 @@ def queues_in(queues: str | None, accepts: str | None) -> frozenset[str]:
 
 @lru_cache(maxsize=256)
 def starved_runs_in(accepts: str | None) -> dict[str, str]:
-    """Return the runs that a worker reports as stuck, each with the reason, from its column ``accepts``."""
+    """Return the runs that a worker reports as starved (see `STARVED`), each with the reason."""
     reason_by_run = decode_or(accepts, dict, {}).get(STARVED) if accepts is not None else None
     return reason_by_run if isinstance(reason_by_run, dict) else {}
 
@@ -243,7 +246,8 @@ def silent_since(seen_at: int, holds_since: int | None, now: int) -> int | None:
 
     Args:
         seen_at: the worker's last heartbeat. It sends one every few seconds while it holds runs, and otherwise rarely.
-        holds_since: the earliest of the times at which the runs that it holds last changed; None if it holds none.
+        holds_since: since when it has surely held a run, which is the oldest last change among its runs. With None,
+            it is judged as an idle worker.
         now: the current time.
     """
     max_silence_us = limits.SILENT_WORKER_MS * US_PER_MS

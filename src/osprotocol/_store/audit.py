@@ -4,7 +4,8 @@ The records form a *hash chain*: each record's hash covers the previous hash, so
 all later ones. The data of a run must still be deletable. So the details that may contain it (the record's *text*) are
 stored in the table ``audit_texts`` and deleted with the run, and the chain has only their digest.
 
-`Transaction.apply` stages the result of `audit_record_of` for each command, and the commit calls `append_to_chain`.
+`Transaction.apply` stages the result of `audit_record_of` for each command. For a change that is no command, such as a
+retry, the transaction builds an `AuditRecord` itself. The commit calls `append_to_chain` for both.
 `first_tampered_record` verifies the log, and `entry_of_row` reads a record for display.
 """
 
@@ -144,7 +145,8 @@ def _edit_detail(command: c.Command, request: RequestState | None, before: RunSt
     if not isinstance(command, c.Vote) or command.value is None or request is None or before is None:
         return {}
     earlier = next((candidate for candidate in before.requests if candidate.id == request.id), request)
-    # The third argument marks the secret fields, whose values the changes must not show.
+    # The third argument marks the secret fields, whose values the changes must not show: those of the request's schema,
+    # and those in the type metadata of the three stored values.
     changes = changes_between(
         decode(payload_of(earlier)),
         decode(payload_of(request)),
@@ -232,6 +234,7 @@ def _first_tampered_text(rows: Iterable[tuple[Any, ...]]) -> int | None:
     """Return the number of the first record whose text was changed, or is missing although its run still exists."""
     number = 0
     try:
+        # The query returns only the records that have the digest of a text.
         for number, detail, text, has_run in rows:
             if text is None:
                 is_tampered = has_run  # Only the deletion of its run may remove a text.
@@ -260,7 +263,7 @@ def _first_break(rows: Iterable[tuple[object, ...]]) -> int | None:
 
 
 def entry_of_row(row: tuple[Any, ...]) -> AuditEntry:
-    """Return the wire model of a row with the `AUDIT_COLUMNS`."""
+    """Return the wire model of a row with the `AUDIT_COLUMNS` of `queries.py`."""
     number, at, by, via, action, run, request, detail, record_hash, text = row
     return AuditEntry(
         number=number,

@@ -9,8 +9,11 @@ The rules themselves are in `_lifecycle/eligibility.py` and do no I/O, so `eligi
 - A *deputy* answers for a user who is away. A *starter* is someone who started, retried or forked the run.
 - A *voter slot* is one approver's right to give one answer.
 
-Names are compared in three forms. `identity` normalizes a name for storage. `name_key` also removes invisible
-characters, and a variable called `key` holds that form. `Eligibility.key` also maps an address to its user's key.
+A name as it was typed has three normal forms, each of which goes further than the one before:
+
+    identity(name)         as stored in ``users.identity`` and in the names of settings
+    name_key(name)         also without invisible characters; a variable called `key` holds this, never a row's key
+    Eligibility.key(name)  also with an address replaced by the key of its user
 """
 
 from __future__ import annotations
@@ -43,11 +46,15 @@ supply one."""
 _MAX_SHOWN_CHARACTERS = 40  # how many characters of an unknown name an error shows
 _NO_USERS = Eligibility()
 OTHER_ADDRESSES_PREFIX = "other addresses of "
-"""Followed by a user's identity, the name of the setting that lists the addresses that their account has had or
-claimed."""
+"""The setting ``other addresses of <identity>`` lists the addresses that this user's account has had or claimed.
+
+A rule that bars one of these addresses from answering bars the user too, even if the address is now someone else's.
+"""
 FORMER_ADDRESS_PREFIX = "former address "
-"""Followed by an address, the name of the setting with the identity of the user for whom that former address still
-stands. The value is "" if the address only counts for excluding the user."""
+"""The setting ``former address <address>`` has the identity of the user whom a request can still name by that address.
+
+The value is "" if the address names nobody, and serves only to bar its former user from answering.
+"""
 
 
 def user_of_row(row: tuple[Any, ...]) -> UserInfo:
@@ -75,7 +82,7 @@ def find_user(query: Query, name: str) -> tuple[int, UserInfo]:
     rows = query("find_user", identity(name)) if name.isprintable() else []
     if not rows:
         raise UserNotFoundError(name[:_MAX_SHOWN_CHARACTERS])
-    return scalar(rows), user_of_row(rows[0])
+    return scalar(rows), user_of_row(rows[0])  # the row key is the first column
 
 
 def resolve_user(query: Query, name: str) -> UserInfo | None:
@@ -103,12 +110,15 @@ def resolve_user(query: Query, name: str) -> UserInfo | None:
 
 
 def eligibility_queries(person: str, now: int) -> list[tuple[str, tuple[object, ...]]]:
-    """Return the queries that `eligibility_of` makes for most people, so that `Reader.fetch` can run them together."""
+    """Return the queries that `eligibility_of` makes for most people, so that `Reader.fetch` can run them together.
+
+    This is only a prefetch. If a query or its arguments differ from the real ones, that costs a round trip and no more.
+    """
     key = name_key(person)
     return [
         ("users_called", (identity(person), key, FORMER_ADDRESS_PREFIX + key)),
         ("find_setting", (OTHER_ADDRESSES_PREFIX + identity(person),)),
-        # The absent users whose deputy the person is.
+        # The absent users whose deputy the person is. The query compares with `UserInfo.name` exactly.
         ("covered_by", (person, now)),
     ]
 
@@ -172,8 +182,8 @@ def eligibility_of(
         requests: the requests to answer.
         now: the current instant.
         others: further people whose facts are needed, such as the recipient of a delegation.
-        strict: a starter may not approve their own run, if another user could and the request does not name the
-            starter.
+        strict: whether to forbid self-approval: a starter may not approve their own run, if another user could and the
+            request does not name the starter.
         workflow: the workflow of the requests. Without it, the caller must check whether a user is limited to other
             workflows.
     """
@@ -181,7 +191,7 @@ def eligibility_of(
     rules = list(_readable_rules(request_list))
     user_by_name = {name: resolve_user(query, name) for name in dict.fromkeys((person, *others))}
     user = user_by_name[person]
-    # Skip the cache if none of these people is a user.
+    # Each user's addresses are looked up several times below. Without a user, there is nothing to cache.
     if any(user_by_name.values()):
         query = cache(query)  # Each user's addresses are looked up several times below.
 
@@ -190,10 +200,12 @@ def eligibility_of(
     people_keys = set(map(own_facts.key, user_by_name))
     no_self_approval: frozenset[str] = frozenset()
     if strict:
+        # The keys of everyone whom the starters' names may mean, including the former holders of an address.
         starters = own_facts.keys_meant_by({starter for rule in rules for starter in rule.starters})
         no_self_approval = frozenset(key for key in people_keys & starters if _has_other_approver(query, key, workflow))
 
-    # Then add the people on whose behalf they may answer. That is possible only if a request names its approvers.
+    # Then add the people on whose behalf they may answer, and compute the facts again for all. That is possible only if
+    # a request names its approvers, which are a JSON list.
     absent: list[str] = []
     if any(request.approvers != "[]" for request in request_list):
         delegators = _delegators_to(people_keys, rules, own_facts)
@@ -228,15 +240,18 @@ def _eligibility_of_users(
         return _NO_USERS
     key_by_address = {name_key(address): key for key, user in user_by_key.items() for address in names_of(query, user)}
     memberships: set[tuple[str, str]] = set()
-    unable: set[str] = set()
+    unrepresentable_keys: set[str] = set()
     denial_by_key: dict[str, DenialReason] = {}
     addresses: set[tuple[str, str]] = set()
     for key, user in user_by_key.items():
         memberships.update((key, group_key(group)) for group in user.groups)
         addresses.update((address, key) for address in other_addresses(query, user))
+        # There are two restrictions, and a new reason may belong in both. This one keeps others from answering on the
+        # user's behalf.
         if why_cannot_answer(user, workflow):
-            unable.add(key)
-        # A missing role is no denial: it does not keep a person with direct access to the database from answering.
+            unrepresentable_keys.add(key)
+        # A denial keeps the user from answering in person, even with direct access to the database. A missing role does
+        # not.
         if user.disabled:
             denial_by_key[key] = DenialReason.DISABLED
         elif workflow is not None and not user.sees(workflow):
@@ -244,7 +259,7 @@ def _eligibility_of_users(
     return Eligibility(
         memberships=frozenset(memberships),
         # This field also has the users who lack the role or are limited to other workflows.
-        disabled=frozenset(unable),
+        disabled=frozenset(unrepresentable_keys),
         # A user's name is no alias, even if it is also the address of another user.
         aliases=frozenset((address, key) for address, key in key_by_address.items() if address not in user_by_key),
         other_addresses=frozenset(addresses),
@@ -252,9 +267,9 @@ def _eligibility_of_users(
     )
 
 
-def _has_other_approver(query: Query, person: str, workflow: str | None) -> bool:
-    """Return whether any user other than `person` can approve requests of the workflow."""
-    rows = query("other_approvers", person)
+def _has_other_approver(query: Query, key: str, workflow: str | None) -> bool:
+    """Return whether any user except the one with this name key can approve requests of the workflow."""
+    rows = query("other_approvers", key)
     return any(
         workflow is None or allowed_workflows is None or workflow in decode(allowed_workflows)
         for (allowed_workflows,) in rows
@@ -271,7 +286,10 @@ def _readable_rules(requests: Iterable[RequestState]) -> Iterator[Rules]:
 
 
 def may_answer(request: RequestState, person: str, eligibility: Eligibility) -> bool:
-    """Return whether a person may answer a request now; for a closed request, whether they could have."""
+    """Return whether to show a request as one that a person may answer; for a closed request, could have answered.
+
+    This grants nothing, because the answer itself is checked again. So a damaged request returns True.
+    """
     if request.status != "open":
         # Ignore the answers that were given, since a person who has answered may not answer again.
         request = request._replace(responses="[]")

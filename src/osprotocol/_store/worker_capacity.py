@@ -21,7 +21,7 @@ class Usage(NamedTuple):
 class WorkerCapacity(NamedTuple):
     """The usage of a worker's slots, threads and processes.
 
-    Only the worker knows this: a run in a short sleep has given up its slot, but its row still says that it executes.
+    Only the worker knows this: a run in a short sleep has given up its slot, but the run's row says that it executes.
 
     Attributes:
         slots: the slots for runs. A run that wakes in memory does not wait for a slot, so `busy` may exceed `size`.
@@ -35,7 +35,10 @@ class WorkerCapacity(NamedTuple):
 
     @classmethod
     def parse(cls, text: str | None) -> WorkerCapacity | None:
-        """Return the capacity in the column's text; None if an earlier release left it empty, or it is damaged."""
+        """Return the capacity in the column's text; None if an earlier release left it empty, or it is damaged.
+
+        Every field is required, so a new field must be made optional here, or the rows of older workers become None.
+        """
         stored = decode_or(text or "{}", dict, {})
         try:
             return cls(*(Usage(int(stored[name]["busy"]), int(stored[name]["size"])) for name in cls._fields))

@@ -1,7 +1,8 @@
 """`Writer`: queues operations and commits them in batches, so that many share one sync to disk (group commit).
 
-An *operation* is a unit of work for a transaction, such as a start or a step's record. A batch is sent at the end of
-the event loop's current iteration, so everything that this iteration produced shares a commit.
+An *operation* is here a unit of work for a transaction (`operations.py`), such as a start or a step's record. A batch
+is sent at the end of the event loop's current iteration, so what this iteration produced normally shares a commit. A
+long queue may be split into several batches, in order.
 
 On a fast disk the commit runs on the loop's own thread, because two threads that both run Python only take turns
 holding the GIL, and pay for the switches. A commit that would block the loop for longer runs on the writer thread,
@@ -72,7 +73,11 @@ class _AwaitedOperation(Operation):
 _MAX_BLOCKING_S = 0.0025
 """How long a commit may block the event loop."""
 _OPERATIONS_PER_UNIT = 4
-"""Commits are timed in units of this many operations, which take about as long as the sync to disk."""
+"""A commit's time is modeled as proportional to its *units* of this many operations, and is at least one unit.
+
+The minimum stands for the sync to disk, which takes about as long as running this many operations. For example, at 0.25
+ms per unit, 10 units or 40 operations fit in `_MAX_BLOCKING_S`.
+"""
 _MIN_PART_OPERATIONS = 32
 """A long queue is split into several commits on the loop only if each commit can take this many operations."""
 _MIN_COMMIT_S = 0.000_01
@@ -90,12 +95,12 @@ class Writer:
 
     Args:
         store: the store to commit to.
-        on_commit: called on the loop after each batch, before the callbacks of its operations.
+        on_commit: called on the loop after each batch, before `Operation.finished` of its operations.
         thread: runs the commits that would block the loop.
 
     Attributes:
-        round: counts the batches that were sent. An operation that was queued in the current round is still in the
-            queue.
+        round: rises before any operation leaves the queue. While it is unchanged, `WriteBuffer` and the sender of
+            streamed parts (`_runtime/core/pools/parts.py`) still add to the operations that they have queued.
         is_backing_off: whether commits are being delayed after a call of `back_off`.
         errors: the log of the engine's background work. It gets the errors of all operations that are not awaited.
     """
@@ -107,7 +112,7 @@ class Writer:
         self._queue: list[Operation] = []
         self._is_flush_scheduled = False
         self._in_flight = 0  # the number of batches on the writer thread: 0 or 1
-        # The moving average of the time that a commit takes for each `_OPERATIONS_PER_UNIT` operations.
+        # The moving average of the seconds per unit (see `_OPERATIONS_PER_UNIT`), not per commit.
         self._average_commit_s = 0.0
         self.thread = thread
         self._is_closed = False
@@ -143,8 +148,8 @@ class Writer:
     def put(self, operation: Operation, *, lazy: bool = False) -> None:
         """Queue an operation. Its batch is sent at the end of this iteration of the loop.
 
-        Pass `lazy` for an operation that nothing waits for. The batch is then sent one iteration later, so that the
-        code that follows can add to it.
+        Pass `lazy` for an operation that nothing waits for. Unless something else sends the batch first, it is then
+        sent one iteration later, so that the code that follows can add to it.
 
         Raises:
             EngineClosedError: the writer is closed.
@@ -254,6 +259,7 @@ class Writer:
         if capacity >= min(len(self._queue), _MIN_PART_OPERATIONS) and self._store.lock.acquire(blocking=False):
             batch, self._queue = self._queue[:capacity], self._queue[capacity:]
             try:
+                # `begin_at_once` opens the transaction if that needs no wait. On PostgreSQL, it always returns False.
                 committed = self._timed_commit(batch) if self._store.begin_at_once(batch) else None
             finally:
                 self._store.lock.release()
@@ -306,9 +312,13 @@ class Writer:
             # All waiters share this future, so cancelling one of them must not cancel it.
             await asyncio.shield(self._idle)
 
-    # --------------------------------------------------------- on the writer thread
+    # ------------------------------------------------------ using the writer thread
 
     def _commit_on_thread(self, batch: list[Operation], commit_batch: Callable[[list[Operation]], CommitBatch]) -> None:
+        """Hand a batch to the writer thread. Only the inner `commit` runs there; `_on_thread_done` follows on the loop.
+
+        There is no path for errors, because `Store.commit` puts them on the operations instead of raising.
+        """
         self._in_flight += 1
 
         def commit() -> CommitBatch:
@@ -322,7 +332,8 @@ class Writer:
         self._schedule()  # so that the flush precedes whatever the callbacks in `_finish` schedule
         self._finish(batch)
         if len(batch.claimed) >= _BACKLOG_CLAIMS and self._queue and not self._store.is_local:
-            # Block the loop, so that the next commit gets the GIL until it is sent. The server then writes that commit
+            # Only for speed: the store calls `_flush` right here, and blocks the loop until the writer thread is about
+            # to send that commit, so that the thread need not compete for the GIL. The server then writes the commit
             # while the claimed runs execute here.
             self._store.wait_until_sending(self._flush, _MAX_SEND_WAIT_S)
 

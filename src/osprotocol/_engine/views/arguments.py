@@ -6,8 +6,8 @@
 Both work on fully redacted values, whoever the caller is, so that a secret can be neither read in an excerpt nor
 guessed through a search. There are two stages:
 
-1. `mask_declared_secrets` applies the *secrets schema*, which is stored in the type metadata at the end of the input.
-2. `_redacted` applies the JSON Schema of the workflow's parameters (`secret_schema`), and masks what looks like a
+1. Per run: `mask_declared_secrets` applies the *secrets schema* in the input's type metadata (`secrets_schema_of`).
+2. Per workflow: `_redacted` applies the JSON Schema of the parameters (`secret_schema`), and masks what looks like a
    secret.
 """
 
@@ -43,7 +43,7 @@ _PUNCTUATION = "\"'#,:{}"
 """The characters that are stripped from both ends of a search word, so that ``#4711`` and pasted JSON find their
 run."""
 _LAST_WORD = re.compile(r"[!#-~]*")
-"""Matches the last word of a text that has been reversed: printable ASCII up to a space or a double quote."""
+"""Matches printable ASCII up to a space or a double quote. On a reversed text, that is the last word."""
 
 
 def secret_schema(workflow: Workflow[..., Any]) -> str | None:
@@ -91,7 +91,7 @@ class ArgumentSearch:
         try:
             if large := large_value_in(text):
                 text = reader.large_value(large.digest).decode()
-            value = None
+            value = None  # has no leaves, so no word is found below
             if self.fragment in text.lower():  # parsing is slow, and an input without the fragment cannot match
                 value = mask_declared_secrets(from_json(text), secrets_schema_of(text))
         except (CorruptDatabaseError, ValueError):
@@ -105,6 +105,7 @@ class ArgumentSearch:
     def excerpts(self, reader: Reader, runs: Sequence[tuple[int, str]]) -> list[str]:
         """Return a line such as ``order=4711, user=ann`` for each of `runs`, which are pairs of key and workflow."""
         schema_queries = (("find_setting", (SECRETS_SETTING_PREFIX + workflow,)) for _, workflow in runs)
+        # This only fills the reader's cache, so that all excerpts share one round trip.
         reader.fetch([*schema_queries, *(("start_of_input", (key, *_START_AND_METADATA)) for key, _ in runs)])
         return [self._excerpt(reader, *run) for run in runs]
 
@@ -169,7 +170,8 @@ def _parse_truncated(text: str) -> Any:
     """
     is_truncated = len(text) >= _READ_CHARACTERS
     if large_value_in(text):
-        # The preview is the placeholder's last field. Cut off what closes the placeholder and a final string.
+        # A placeholder is a JSON object whose last field is ``"preview":`` with the start of the value. Cut off what
+        # closes the placeholder and a final string.
         _, _, preview = text.partition('"preview":')
         text = preview.rstrip("}]").removesuffix('"')
         is_truncated = True

@@ -1,14 +1,17 @@
 """Keeps `ctx.uuid()`, `ctx.random()` and `ctx.now()` stable in a retry, and detects when they may not be.
 
-These three return *generated values*. A retry moves positions, so each value derives from a counter instead: the second
-UUID of a branch is the same in every attempt. The values still *shift* if the retry generates more or fewer than the
-failed attempt did. Suppose that only the failed attempt ran an ``except`` block that calls ``ctx.uuid()``. A later
-``charge(ctx.uuid())`` then has other arguments in the retry, although it is the same payment.
+These three return *generated values*. A retry may take another path, which moves the positions of later calls. So each
+value gets a *key* from a counter instead, and the second UUID of a branch has the same key in every *attempt* (here:
+the run before or after a retry). A UUID or random number derives from its key; a time is recorded under its key.
 
-So each call records a checksum of the generated values that its code has seen. The checksum is *confirmed* when the
-retry repeats a recorded call with the same checksum. Until then, other arguments do not prove another call, and
-`suspects.py` has a person decide. Confirming too early would repeat an effect; confirming too late only causes a
-needless question.
+The values still *shift* if the retry generates more or fewer than the failed attempt did. Suppose that only the failed
+attempt ran an ``except`` block that calls ``ctx.uuid()``. A later ``charge(ctx.uuid())`` then has other arguments in
+the retry, although it is the same payment.
+
+So each call records a *checksum* of the keys that its asyncio task has seen. The checksum is *confirmed* when the retry
+repeats a recorded call with the same checksum. Until then, other arguments do not prove another call, and `suspects.py`
+has a person decide. Confirming too early would repeat an effect; confirming too late only causes a needless question.
+The keys and the checksums are stored, so their formulas must not change.
 """
 
 from __future__ import annotations
@@ -31,23 +34,33 @@ _seen_digest_sum: ContextVar[int] = ContextVar("osprotocol_draws", default=0)
 class GeneratedValues:
     """Counts the generated values of one pass, and tracks which checksums a retry has confirmed.
 
+    It is created at the first generated value. For each value, `operations/context.py` calls `next_key`, and then
+    `note_seen` unless an adapter asked for the value. A new call records `checksum`, a repeated call leads to
+    `confirm`, and for a call that differs from a record, the matching asks `may_have_shifted`.
+
     Attributes:
-        are_counted: False if a release up to 0.2.0 has executed the run. Its values derive from their positions.
-        unconfirmed_checksums: the checksums of the earlier attempts' calls that have lost their positions, except those
-            confirmed since.
-        _confirmed_checksums: those that are confirmed. The empty one, of code that has seen no value, always is.
-        _default_checksum: the checksum to assume for a record without one. Empty means that its code saw no generated
-            value, but releases up to 0.2.0 recorded no checksums, so theirs may be unknown.
+        are_counted: whether keys come from counters. Old releases only: False if a release up to 0.2.0 has executed the
+            run, whose keys are positions.
+        unconfirmed_checksums: the checksums of earlier attempts' calls that the retry has to match anew, until each is
+            confirmed. While there is any, `recorded_value` also reuses a recorded time from another position.
+        _confirmed_checksums: the checksums that are confirmed. The empty one, of code that has seen no value, always
+            is. A checksum that no record has is in neither set.
+        _default_checksum: the checksum to assume for a record without one; empty, since its code saw no generated
+            value. Old releases only: up to 0.2.0 none was recorded, so it may be `UNCERTAIN_GENERATED_VALUES`.
         _counts: how many values each (branch, kind) has generated.
-        _key_by_group: the key of each gather, map, race or `ctx.host` that has generated a value, by its position.
-        _sum_by_group: the sum of the digests of the values that each group's branches have seen, until `join`.
-        _has_late_uuid: whether the code has generated a UUID after the replayed part of the run.
+        _key_by_group: the key of each *group* (`ctx.gather`, `ctx.map`, `ctx.first` or `ctx.host`) that has generated a
+            value, by its position.
+        _sum_by_group: the sum of the digests of the keys that each group's branches have seen, until `join`.
+        _has_late_uuid: whether any task has generated a *late* UUID: one beyond the outcomes that the retry has kept,
+            where the code may be on another path.
     """
 
     def __init__(self, history: History, state: RunState) -> None:
         self.are_counted = counts_generated_values(history, state)
         has_unrecorded_checksums = not self.are_counted and may_have_generated_values(history)
         self._default_checksum = UNCERTAIN_GENERATED_VALUES if has_unrecorded_checksums else ""
+        # The retry has taken these records off their positions. The same call reuses a `reusable` record, and executes
+        # an `undone` step again with the same idempotency key.
         calls = (record for record in (*history.reusable, *history.undone) if record.kind in ("step", "child"))
         self.unconfirmed_checksums = set(map(self._checksum_of, calls)) - {""}
         self._confirmed_checksums = {""}
@@ -73,12 +86,13 @@ class GeneratedValues:
         return f"{group_key}/{branch_number}/{kind}{self._counts[branch, kind]}"
 
     def note_seen(self, position: str, key: str, *, is_late_uuid: bool) -> None:
-        """Add a generated value to the current task's checksum, because the code may pass it to any later call.
+        """Add a value's key to the current task's checksum, because the code may pass the value to any later call.
 
-        `is_late_uuid` says that it is a UUID, and was generated after the replayed part of the run.
+        `is_late_uuid` says that the value is a UUID, and was generated beyond the outcomes that a retry has kept.
         """
         digest = int(short_digest(key.encode()), 16)
         _seen_digest_sum.set(_seen_digest_sum.get() + digest)
+        # Each enclosing group gets the digest directly. `join` adds a group's sum only to a task, so none counts twice.
         for group in groups_around(position):
             self._sum_by_group[group] += digest
         self._has_late_uuid |= is_late_uuid
@@ -91,7 +105,9 @@ class GeneratedValues:
     def checksum(self) -> str:
         """The checksum to record for a call that the current task makes.
 
-        While the task's values may have shifted, it is `UNCERTAIN_GENERATED_VALUES`, which no later retry confirms.
+        That is `_current_checksum()`, or `UNCERTAIN_GENERATED_VALUES` while `are_uncertain`. The latter equals no
+        task's checksum, so in a later retry it stays among the `unconfirmed_checksums`, although other checksums can be
+        confirmed.
         """
         return UNCERTAIN_GENERATED_VALUES if self.are_uncertain else _current_checksum()
 
@@ -103,25 +119,34 @@ class GeneratedValues:
 
     @property
     def are_uncertain(self) -> bool:
-        """Whether the values that the current task has seen may differ from those in an earlier attempt."""
+        """Whether the values that the current task has seen may differ from those in an earlier attempt.
+
+        This judges the task alone. `may_have_shifted` compares the task with one record.
+        """
         return bool(self.unconfirmed_checksums) and _current_checksum() not in self._confirmed_checksums
 
     def confirm(self, position: str, recorded: Recorded) -> None:
         """Confirm the current task's checksum if a record that the task repeats at a position has the same one."""
-        # Up to release 0.2.0, values derived from positions, so the same position implies the same values.
-        is_in_place = not self.are_counted and not recorded.details.generated_values and recorded.position == position
+        # Old releases only: up to 0.2.0, values derived from positions, so the same position implies the same values.
+        is_old_record_in_place = (
+            not self.are_counted and not recorded.details.generated_values and recorded.position == position
+        )
         if not self.unconfirmed_checksums:
             return
         current = _current_checksum()
-        if is_in_place or self._checksum_of(recorded) == current:
+        if is_old_record_in_place or self._checksum_of(recorded) == current:
             self._confirmed_checksums.add(current)
             self.unconfirmed_checksums.discard(current)
 
     def may_have_shifted(self, recorded: Recorded) -> bool:
         """Return whether shifted values may explain why a call of the current task differs from a record.
 
-        That is so if the record's checksum is unconfirmed and is not the task's. An equal checksum is not enough after
-        a late UUID, because a different line of code may have received the UUID that the recorded call had.
+        The cases, by the record's checksum:
+
+            confirmed, or empty               no
+            unconfirmed, and not the task's   yes
+            unconfirmed, and the task's       only after a late UUID: another line of code may have got the record's
+            UUID
         """
         checksum = self._checksum_of(recorded)
         return checksum in self.unconfirmed_checksums and (checksum != _current_checksum() or self._has_late_uuid)

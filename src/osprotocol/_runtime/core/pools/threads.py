@@ -18,8 +18,12 @@ A *job* is a submitted call, and the *queue* is `_jobs`. Each thread is in one o
     running    `_run_jobs`                neither     idle, once the queue is empty; or the thread ends
     idle       blocked on its `wakeup`    `_idle`     waking
 
-The invariant is that `_waking` is at least 1 while a job is queued, so no job depends on a running call to end.
-`_wake` restores it after each change of the queue. `_lock` guards `_waking`, `_idle` and taking a job.
+Two rules keep work from getting stuck:
+
+- Jobs: whoever adds or takes a job calls `_wake` next, which makes `_waking` at least 1 if any job is queued. So no job
+  depends on a running call to end. `_lock` guards `_waking`, `_idle` and taking a job; appending to a deque is atomic.
+- Outcomes: a thread calls `_wake_loop` before it becomes idle or ends, and so does the watcher of a stalled queue. That
+  needs no lock; see `_deliver_outcomes`.
 """
 
 from __future__ import annotations
@@ -63,15 +67,16 @@ class StepThreads(Executor):
     The executor itself has no bound: callers take one of `slots` first. Python does not wait for its threads at exit.
 
     Args:
-        concurrency: the worker's concurrency. That many steps execute at once, and that many idle threads are kept, or
-            fewer with Django.
+        concurrency: the worker's concurrency. That many steps execute at once, and that many idle threads are kept.
+            With Django, each step may hold a connection, so `max_step_threads` caps the number or uses ``OSP_THREADS``.
         on_recovered: called when `is_exhausted` becomes False again, so that the worker can take runs again.
         size: how many steps execute at once, overriding `concurrency` and Django.
 
     Attributes:
         slots: a step holds a slot until it ends or is abandoned.
         abandoned_step_by_future: the names of the abandoned steps that are still executing, by their futures.
-        busy_since: when each thread's current step began, by the thread's native id. `Try` maintains it.
+        busy_since: when each thread's current step began, in microseconds, by its `Thread.native_id`. `Try` maintains
+            it for `_engine/worker/subprocesses.py`.
         is_exhausted: there are more abandoned threads than `ABANDONED_THREADS`.
         _reported: the names of the abandoned steps that a warning has been logged for.
         _outcomes: the outcomes that the event loop has yet to pass to their futures.
@@ -109,11 +114,17 @@ class StepThreads(Executor):
         return [thread.native_id for thread in list(self._threads)]
 
     def hurry_next(self) -> None:
-        """Give the next submitted call a thread at once, because its timeout is already running."""
+        """Give the next submitted call a thread at once, because its timeout is already running.
+
+        This is a flag because `Try` submits through `run_in_executor`, which cannot pass an option.
+        """
         self._is_next_urgent = True
 
     def retire_current(self) -> None:
-        """End the calling thread after its call, since its thread-local state may be broken or hold open work."""
+        """End the calling thread after its call, since its thread-local state may be broken or hold open work.
+
+        This is not rare: `Try` calls it whenever a step has raised, or was told to stop.
+        """
         self._retiring.add(threading.get_ident())
 
     def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Any:
@@ -197,9 +208,9 @@ class StepThreads(Executor):
                     self._waking -= 1
                     is_waking = False
                 job = self._jobs.popleft() if self._jobs else None
-                stays = job is None and len(self._idle) < self._size
+                becomes_idle = job is None and len(self._idle) < self._size
                 # Become idle before the loop gets the outcomes, so that the run's next step reuses this thread.
-                if stays:
+                if becomes_idle:
                     self._idle.append(wakeup)
             # If more jobs are waiting, make sure that they have a watcher, in case this job is slow.
             self._wake(as_watcher=True)
@@ -207,7 +218,7 @@ class StepThreads(Executor):
             if job is None or not self._jobs:
                 self._wake_loop()
             if job is None:
-                return stays
+                return becomes_idle
             self._call(*job)
             if self._retiring and threading.get_ident() in self._retiring:
                 del job  # the error's traceback refers to this frame, so this would be a reference cycle
@@ -229,10 +240,13 @@ class StepThreads(Executor):
         if self._outcomes and not self._is_delivery_scheduled:
             self._is_delivery_scheduled = True
             with suppress(RuntimeError):  # the loop is closed
+                # With an empty context, the callback does not inherit the context variables of the calling thread.
                 self._loop.call_soon_threadsafe(self._deliver_outcomes, context=Context())
 
     def _deliver_outcomes(self) -> None:
         """On the event loop, pass all collected outcomes to their futures."""
+        # Clear the flag before draining. A thread that still saw it set had added its outcome already, so the loop
+        # below finds that. A race can only schedule a needless second call.
         self._is_delivery_scheduled = False
         while self._outcomes:
             future, value, error = self._outcomes.popleft()
