@@ -1,7 +1,7 @@
 """`ReaderPool`: runs reads on threads, so that a slow query does not block the event loop and its runs.
 
-A *read* is a function that takes a `Reader` (`reader.py`); the parameter for it is called `query`. It runs in one of
-three ways:
+A *read* is a Python function that takes a `Reader` (`reader.py`); the parameter for it is called `query`. A *need* is
+one SQL statement that a read will run, as a name with its arguments. A read runs in one of three ways:
 
 - On the loop: a small read from SQLite (`Store.is_local`), which takes microseconds.
 - Alone on a thread, in a snapshot of its own (`_start_alone`).
@@ -26,8 +26,10 @@ from osprotocol.errors import EngineClosedError, OSProtocolError
 T = TypeVar("T")
 
 _MAX_THREADS = 4
-"""The maximum number of concurrent reads. Statistics and the audit check take seconds, and only one of each runs at a
-time, which leaves two threads for other reads."""
+"""The maximum number of concurrent reads.
+
+It leaves room beside slow reads, which this pool does not limit. The audit check limits itself to one thread.
+"""
 _MAX_BATCHES = 2
 """The maximum number of concurrent batches. Further reads wait, and form the next batch."""
 _MAX_ROUND_TRIPS = 8
@@ -38,7 +40,7 @@ class _WaitingRead(NamedTuple):
     """A read that waits for the next batch."""
 
     query: Callable[[Reader], Any]
-    needs: Sequence[Need]  # the queries that are known in advance, which the batch fetches together
+    needs: Sequence[Need]  # known in advance, so the batch fetches them together
 
 
 class _ReadOutcome(NamedTuple):
@@ -51,9 +53,9 @@ class _ReadOutcome(NamedTuple):
 class ReaderPool:
     """Runs the reads of one event loop: up to `_MAX_THREADS` at once, and further ones in order of arrival.
 
-    Passing `needs` to a method allows the read to join a batch. The needs are the queries that the read is known to
-    make, each a name with its arguments, and the list may be empty. Such a read must be small. It is also interrupted
-    and started again after each round trip, so it must change nothing before its last query.
+    With ``needs=None``, a read never joins a batch. Any list of the needs that are known in advance, even an empty one,
+    allows it to. Such a read must be small. It is also interrupted and started again after each round trip, so it must
+    change nothing before its last statement.
 
     Args:
         store: opens one connection for each concurrent read.
@@ -72,7 +74,7 @@ class ReaderPool:
         # The futures of all unfinished reads, and the reads among them that wait for the next batch.
         self._pending: set[asyncio.Future[Any]] = set()
         self._waiting: dict[asyncio.Future[Any], _WaitingRead] = {}
-        # One token for each running batch.
+        # The token of each running batch, which is a future that never completes; see `_start_batch`.
         self._batches: set[object] = set()
         self._is_closed = False
         self._errors = ErrorLog()
@@ -108,7 +110,7 @@ class ReaderPool:
             on_result: called on the event loop with the result and None, or with None and the error. It may be called
                 before this method returns.
             is_long: always use a thread, like `read`. The default is to behave like `read_small`.
-            needs: the queries that are known in advance; None if the read must not join a batch.
+            needs: the statements that are known in advance; None if the read must not join a batch.
         """
 
         def failed(error: BaseException) -> None:
@@ -128,7 +130,7 @@ class ReaderPool:
             return
         try:
             result = query(self._store.loop_reader)
-        except OSProtocolError as error:
+        except OSProtocolError as error:  # unlike on a thread, any other exception is raised to the caller
             failed(error)
         else:
             on_result(result, None)
@@ -155,13 +157,15 @@ class ReaderPool:
     def _start_batch(self) -> None:
         """Run all waiting reads on one thread and in one snapshot, unless too many batches are running.
 
-        1. On the thread, `read` calls `read_one` for each read, which leaves its outcome in `outcomes`. A read that
-           needs unfetched rows is interrupted by `Unfetched`, which is no `Exception`, and `read_together` calls it
-           again after the next round trip.
-        2. If some reads have called `Reader.require_durable`, the snapshot's end waits for a standby server. `settle`
-           then passes the other outcomes on first.
+        1. On the thread, `Reader.read_together` calls `read_one` for each read, which leaves its outcome in `outcomes`.
+           A read that needs unfetched rows is interrupted by `Unfetched`, which is no `Exception`. Only such reads are
+           called again, after the next round trip.
+        2. If some reads have called `Reader.require_durable`, the snapshot's end waits for a standby server. A first
+           call of `settle` then passes the other outcomes on.
         3. After the snapshot's end, `settle` passes on what is left in `batch`, and starts each unfinished read again
            alone.
+
+        The closures need no lock: the thread is done with `batch` and `outcomes` before it schedules any `settle`.
         """
         if self._is_closed or not self._waiting or len(self._batches) == _MAX_BATCHES:
             return
@@ -191,6 +195,7 @@ class ReaderPool:
         def read(reader: Reader) -> None:
             with suppress(OSProtocolError):  # the unfinished reads run alone, so that each gets its own error
                 reader.read_together(lambda future: read_one(reader, future), list(batch), _MAX_ROUND_TRIPS)
+            # The exit of `reader.snapshot()` in `_read` acts on this flag, so it must now speak for the whole batch.
             reader.needs_standby_wait = bool(needing_standby)
             if needing_standby:  # the snapshot's end may wait for a standby, so answer the other reads before that
                 other_reads = [future for future in batch if future not in needing_standby]

@@ -19,7 +19,10 @@ from osprotocol._values.json import decode
 
 
 def wake_after_loss_of(transaction: Transaction, worker: int) -> None:
-    """Wake the rollbacks that may be waiting for an abandoned thread of a worker that is gone. `worker` is its key."""
+    """Wake the rollbacks that may be waiting for an abandoned thread of a worker that is gone. `worker` is its key.
+
+    An *abandoned* thread still executes a step that timed out or was cancelled, because Python cannot stop it.
+    """
 
     def has_its_thread(transaction: Transaction, run: int) -> bool:
         threads = read_journal(transaction.journal(run)).abandoned_threads.values()
@@ -29,7 +32,7 @@ def wake_after_loss_of(transaction: Transaction, worker: int) -> None:
 
 
 def wake_after_upgrade(transaction: Transaction) -> None:
-    """Wake the rollbacks that a worker of 0.5.0 has parked.
+    """Old releases only: wake the rollbacks that a worker of 0.5.0 has parked.
 
     That release waited for the person's answer even if the work had ended.
     """
@@ -50,4 +53,5 @@ def _wake(transaction: Transaction, is_affected: Callable[[Transaction, int], bo
             if is_affected(transaction, run):
                 transaction.apply(run, c.WakeRollback())
 
+    # `keys` runs a named query, which returns a run's key once for each of its requests. Drop the duplicates.
     transaction.for_each(wake, list(dict.fromkeys(transaction.keys("asking_rollbacks"))))

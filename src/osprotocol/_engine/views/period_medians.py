@@ -19,7 +19,7 @@ from osprotocol.protocol.run import RunStatus
 SAMPLED_RUNS = 2_000
 """If a histogram counts more runs than this, its median comes from a sample of roughly this size."""
 SAMPLED_REQUESTS = 1_000
-"""How many of the newest answered requests are read."""
+"""How many answered requests are read: those that were opened last, whenever they were answered."""
 
 
 class Median(NamedTuple):
@@ -53,6 +53,7 @@ def median_duration(reader: Reader, histogram: Histogram, workflows: Collection[
     median = median_ms(durations)
     if median is None:
         return None
+    # Fewer durations than runs alone prove no sampling, because a run that never started has no duration.
     return Median(median, is_estimate=run_count > SAMPLED_RUNS and len(durations) < run_count)
 
 
@@ -77,7 +78,9 @@ def _sample_durations(
 ) -> list[int]:
     """Return the durations in microseconds of the histogram's runs whose `ended_at` is a multiple of `stride`."""
     workflow_condition = "1 = 1" if workflows is None else one_of("workflow", workflows)
-    # Only fixed text is joined here; the caller's values are bound. Dividing and multiplying tests for a multiple.
+    # Only fixed text is joined here; the caller's values are bound. The index begins with the workflow, so the names
+    # come from ``ended_runs``, a small table of counters. Dividing and multiplying tests for a multiple. The LIMIT
+    # bounds the cost if far more runs match than expected, as with a stride of 1.
     sql = f"""
 SELECT ended_at - started_at FROM runs
 WHERE workflow IN (SELECT workflow FROM ended_runs WHERE {workflow_condition})
@@ -94,7 +97,7 @@ class AnswerTimes(NamedTuple):
 
     Attributes:
         waits_us_by_workflow: for each workflow, how long each of its answered requests was open.
-        is_sample: whether the period may have more answers than were read.
+        is_sample: whether the period probably has more answers than were read.
     """
 
     waits_us_by_workflow: dict[str, list[int]]
@@ -114,7 +117,8 @@ def answers_since(reader: Reader, since: int) -> AnswerTimes:
     for workflow, opened_at, closed_at in rows:
         if closed_at >= since:
             waits_us_by_workflow.setdefault(workflow, []).append(closed_at - opened_at)
-    # If even the oldest row was answered within the period, the limit has probably cut off further answers.
+    # The last row was opened first. If even it was answered within the period, the limit has probably cut off further
+    # answers.
     is_cut_off = False
     if len(rows) == SAMPLED_REQUESTS:
         *_, oldest_closed_at = rows[-1]
@@ -147,7 +151,7 @@ def figures_beside(reader: Reader, histogram: Histogram, workflows: Collection[s
     duration, answers, counts = reader.read_all(lambda read: read(), reads)
     in_progress = sum(
         runs
-        for workflow, status, runs, _ in counts
+        for workflow, status, runs, _continued in counts
         if status == RunStatus.IN_PROGRESS.value and (workflows is None or workflow in workflows)
     )
     return DashboardFigures(duration, answers.median(workflows), in_progress)

@@ -6,8 +6,13 @@ reads only the database, so it works when no worker is running. `_QueueHealthRea
 
 A *lane* is one workflow in one queue of workers. A run is in the queue that its workflow *declares*, unless its start
 *chose* another. A run is *ready* if it waits only for a worker, *limited* if it waits for a slot under a limit, and
-*unserved* if no live worker can execute it. A `Peer` is the row of a worker, whose column ``accepts`` lists the
-worker's workflows.
+*unserved* if no live worker can execute it.
+
+A `Peer` (`_runtime/peers.py`) is the row of a worker. Its column ``accepts`` lists all workflows that the worker has
+imported. Among those, it has *selected* the ones that it was started for and whose declared queue it works on.
+
+The reader's `rows_for_display` is `rows` that tolerates damaged text. Its `fetch`, `prefetch` and `read_all` only save
+round trips.
 """
 
 from __future__ import annotations
@@ -42,7 +47,8 @@ from osprotocol.protocol._queues import QueueHealth, Retries, Stopped
 _RETRY_TIMES = re.compile(r"\[\d+,(\d+),(\d+),(\d+),")
 """Matches the start of the column ``retrying``, which is ``[epoch, since, at, until, ...``, and captures the instants.
 
-The query returns only the start, because the error that follows may be long.
+They become `since`, `failed_at` and `next_at` of a `_RetryingRun`. The query returns only the start, which is no valid
+JSON, because the error that follows may be long.
 """
 
 
@@ -56,7 +62,7 @@ class _RunGroup(NamedTuple):
         runs: how many runs the group has.
         ready, ready_since: how many wait only for a worker, and since when the oldest of those has waited.
         limited, limited_since: the same for the runs that wait for a slot under their own limit.
-        moving: how many are neither awaiting nor paused.
+        moving: how many are neither awaiting nor paused, and so will need a worker.
         retrying: how many are retrying after a failure.
         step_limited, step_limited_since: how many have a step that waits for a limit, and since when.
     """
@@ -217,20 +223,21 @@ class _QueueHealthReader:
         """Fill the lanes from each source in turn, and return their health. Call this once."""
         reader = self._reader
         pauses = read_pauses(reader)
-        # This comes first, because it may learn a workflow's declared queue from the labels of a run.
+        # This comes first, because it may add to `_declared_queue_by_workflow`, from which `_lane` takes its keys.
         self._add_unfinished()
         self._add_schedules()
-        workflows = [
+        listed_workflows = [
             workflow
             for need in _ended_workflow_queries(self._wanted_workflows)
             for (workflow,) in reader.rows_for_display(*need)
         ]
-        for run in sample_ended_runs(reader, workflows, self._now, hours=1):
+        for run in sample_ended_runs(reader, listed_workflows, self._now, hours=1):
             self._lane(run.workflow, run.queue).ended.append(run)
+        # A worker whose process has died counts here too.
         for peer in self._peers:
-            workflows += self._wanted_in(_selected_by(peer))
+            listed_workflows += self._wanted_in(_selected_by(peer))
         # A workflow with ended runs or with a worker is listed even if it has nothing to do.
-        for workflow in workflows:
+        for workflow in listed_workflows:
             self._lane(workflow)
         self._add_paused(pauses)
         lanes = sorted((workflow, queue) for workflow, queue in self._lanes if self._is_wanted(workflow))
@@ -295,13 +302,14 @@ class _QueueHealthReader:
                 since, failed_at, until = map(int, match.groups())
                 self._lane(workflow, queue).retries.append(_RetryingRun(failed_at, key, since, until + paused_us))
         for workflow, queue, opened_at, request_id, key in read_rows("open_attention"):
-            if workflow is not None:
+            if workflow is not None:  # None if the request's run has no row
                 self._lane(workflow, queue).attention.append(_AttentionRequest(opened_at, request_id, key))
 
     def _count_unserved(self, group: _RunGroup) -> None:
         """Count the moving runs of an unclaimed group as unserved if no live worker can execute its newest run.
 
-        This may also record the workflow's declared queue, so call it before `_count`.
+        If no worker's row has the workflow, this also records its declared queue, so call it before `_count`. A group
+        of that workflow that was counted earlier stays in the lane of the default queue.
         """
         run = self._load(group.key)
         if run is None or any(peer.definition_for(run, self._load) for peer in self._live_peers):
@@ -328,6 +336,7 @@ class _QueueHealthReader:
             limited_steps=summarize_queued_steps(lane.queued_steps, now),
             executing=lane.executing,
             retrying=self._summarize_retries(lane.retries),
+            # On the wire, the runs that need attention are called "stopped".
             stopped=self._summarize_attention(lane.attention) if lane.attention else None,
             pauses=tuple(pause for pause in pauses if pause.name == (queue if pause.kind == "queue" else workflow)),
             workers=tuple(peer.id for peer in self._workers_of(workflow, queue) if peer.takes_runs(now)),
@@ -339,7 +348,11 @@ class _QueueHealthReader:
         )
 
     def _workers_of(self, workflow: str, queue: str) -> Iterator[Peer]:
-        """Yield the live workers that execute the runs of a lane."""
+        """Yield the live workers that execute the runs of a lane, including those that are stopping or unresponsive.
+
+        In the declared queue, a worker must have selected the workflow. In a chosen queue, it must have imported the
+        workflow and work on that queue (`Peer.serves`).
+        """
         is_declared = queue == self._declared_queue_by_workflow.get(workflow, DEFAULT_QUEUE)
         is_chosen = self._lanes[workflow, queue].is_chosen
         for peer in self._live_peers:

@@ -1,7 +1,8 @@
 """Computes overall statistics: runs by workflow and status, open requests, and median times.
 
 There are two kinds of time. A *duration* is how long a completed run took, and a *wait* is how long a request was open.
-The named queries are in `_store/sql/`.
+The named queries are in the ``sql`` folders. Two smaller reads are here too: `count_owned` for the runs of each worker,
+and `read_decision_times` for how promptly people decide.
 
 The cost does not grow with the number of stored runs. Triggers count each run in the table ``ended_runs`` when it ends,
 and unfinished runs are few enough to count on demand. Medians cover only the newest rows of all workflows together, so
@@ -24,8 +25,11 @@ from osprotocol.protocol.statistics import Statistics, WorkflowStatistics
 
 _HOUR_US = 3_600_000_000
 _MEDIAN_SAMPLE_SIZE = 1_000
-"""How many of the newest decided requests, and of the newest runs, the medians read. Of these runs, only the completed
-ones have a duration."""
+"""How many of the newest closed requests, and of the newest runs, the medians read.
+
+The newest requests are those that were opened last. ``newest_answers`` has those that a person closed, and
+``newest_decisions`` also the expired ones. Of the runs, only the completed ones have a duration.
+"""
 
 
 class _RunCount(NamedTuple):

@@ -1,16 +1,19 @@
 """Decides whether a run's cancel has to wait for a cleanup that the code has already begun.
 
 asyncio would raise a cancel in the middle of a *cleanup*: a `finally` block, or the exit of an `async with`. A durable
-run can stay in such a block for days. So if a cancel finds a branch there, the cancel is held back for up to one
-*period* (the run's graceful timeout, timed by `cleanup_clock.py`), and the branches that the `Shield` *covers* continue
-meanwhile. The journal needs no record of that: it has the block's steps, followed by the delivery of the cancel.
+run can stay in such a block for days. So if a cancel finds a branch there, the cancel is held back, and the branches
+that the `Shield` *covers* continue meanwhile. They get one *period* (the run's graceful timeout), which
+`cleanup_clock.py` extends or restarts for waits such as a step's retry delay. The journal needs no record of that: it
+has the block's steps, followed by the delivery of the cancel.
 
 1. `Cancellation.hold_back_for_cleanup` creates a `Shield` when the cancel is due, and keeps it if `is_needed`.
-2. `StartBarrier` asks `covers` for each branch that wants to start an operation.
-3. `Attempt` asks `is_needed` again whenever nothing else can be delivered, and delivers the cancel once that is false.
+2. `Attempt` stops the steps outside the cleanup at once, although their code receives the cancel only later.
+3. `StartBarrier` asks `covers` for each branch that wants to start an operation.
+4. `Attempt` asks `is_needed` again whenever nothing else can be delivered, and delivers the cancel once that is false.
 
-Cleanups are recognized from the code's frames (`_introspection/cleanup.py`). A plain `except` block is not shielded,
-because it may be a fallback that the cancel is meant to stop; `interrupted_cleanup` reports it instead.
+Cleanups are recognized from the code's frames (`_introspection/cleanup.py`). An `except` block that the cancel finds
+the code in is not shielded, because it may be a fallback that the cancel is meant to stop; `interrupted_cleanup`
+reports it instead.
 """
 
 from __future__ import annotations
@@ -33,7 +36,7 @@ class Shield:
     """Decides which branches may continue although the run is cancelled.
 
     Args:
-        children: the positions at which branches wait for child runs.
+        children: the positions at which branches wait for child runs (`Cancellation.draining`).
     """
 
     def __init__(self, scheduler: Scheduler, history: History, clock: CleanupClock, children: Container[str]) -> None:
@@ -48,15 +51,16 @@ class Shield:
 
     def covers(self, branch: Branch) -> bool:
         """Return whether the current operation of a branch is part of a cleanup."""
-        # The branch runs the undos of a saga.
+        # The undos of a saga may always start. They are no reason to hold the cancel back; see `_leaf_branches`.
         if branch.rolls_back:
             return True
-        # A `StopWait` follows a step that has ended on its stop signal, and waits only for the cancel.
+        # In a `StopWait`, the branch's step has ended because it was told to stop, and the branch waits only for the
+        # cancel.
         if branch.position in self._unshielded_positions or type(branch.wait) is StopWait:
             return False
         frames = stack_of(branch)
-        # An error that leaves the `finally` block may enter a handler that the cancel would have entered too. That
-        # handler is covered as well.
+        # An error may leave the `finally` block and enter a handler that also catches cancels, such as ``except
+        # BaseException``. The cancel would have run that handler too, so it is covered.
         return is_in_cleanup(frames) or is_in_cancel_handler(frames)
 
     def is_needed(self) -> bool:
@@ -84,18 +88,23 @@ class Shield:
         # The branch has ended, or waits only for the branches of a group, which are judged by themselves.
         if branch.task not in self._scheduler.branches or type(branch.wait) is Join:
             return False
+        # `has_pending_cancel` is about the branch's asyncio task, which is cancelled to stop its step.
         is_stopping = branch.step is not None and branch.has_pending_cancel
-        # `is_timing_shield` means that the cancel is already held back, so a stopping step alone does not raise a
-        # shield.
+        # Once the run's cancel is held back (`is_timing_shield`), it also waits for the steps that are stopping, even
+        # outside the cleanup. Before that, such a step is no reason to hold it back.
         if is_stopping and self._clock.is_timing_shield:
-            return True  # The step is already stopping, and a second cancel would interrupt its own cleanup.
+            return True  # Cancelling the task again would interrupt the step's own cleanup.
+        # A foreign await is of something other than a `ctx` operation. `_waits_in_vain` cannot judge that, so it gets
+        # time.
         return self.covers(branch) and (branch.is_in_foreign_await or not self._waits_in_vain(branch, ends_at))
 
     def _waits_in_vain(self, branch: Branch, ends_at: int) -> bool:
         """Return whether a branch waits for something that will not let its cleanup continue before `ends_at`."""
         scheduler, position = self._scheduler, branch.position
         if position in self._child_positions:
-            # A child run that has ended, and whose outcome is not being read, was cancelled together with this run.
+            # `answered` says that the child run has ended. Unless a read that may still yield its outcome is in flight
+            # (`pending_lookups`), the branch would have continued by now, so the child was cancelled together with this
+            # run.
             return position in self._history.answered and not scheduler.pending_lookups
         # Apart from child runs, only requests have answer handlers.
         if position in scheduler.answer_handlers or branch.operation.startswith("ctx.wait_for"):
@@ -103,8 +112,9 @@ class Shield:
         return branch.operation == "ctx.sleep" and branch.wait is not None and branch.wait.due_at >= ends_at
 
     def retry_delays(self) -> Iterator[int]:
-        """Yield when the retry delay of each cleanup step ends; 0 for a step that waits for something else.
+        """Yield the instant at which each cleanup step's retry delay ends; 0 for a step that waits for something else.
 
+        `Cancellation.hold_back_for_cleanup` extends the period by these delays; 0 is in the past, and adds nothing.
         This uses the branches that the last call of `is_needed` found.
         """
         for branch in self._unfinished:
@@ -142,6 +152,7 @@ def _interrupted_in(branch: Branch, stack: list[FrameType]) -> str | None:
             return f"a `finally` or `async with` block {location}"
         if has_effect and is_in_handler([frame]):
             return f"{operation} in an `except` block {location}"
+        # The frame awaits in an `except` block that has another await to come.
         if has_more_to_handle(frame, stack[depth:]):
             return f"a wait in an `except` block {location}, so the rest of that block was skipped"
     return None
@@ -150,7 +161,8 @@ def _interrupted_in(branch: Branch, stack: list[FrameType]) -> str | None:
 def _leaf_branches(scheduler: Scheduler) -> list[Branch]:
     """Return the branches whose own operations a cancel interrupts.
 
-    That excludes the branches that only wait for a group or a rollback, and those that run undos.
+    That excludes the branches that only wait for a group or a rollback, and those that run undos. The time for undos is
+    enforced by `operations/sagas/supervisor.py`.
     """
     branches = scheduler.branches.values()
     return [branch for branch in branches if type(branch.wait) not in (Join, RollbackWait) and not branch.rolls_back]

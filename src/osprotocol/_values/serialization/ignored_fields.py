@@ -6,11 +6,13 @@ has been loaded:
 
 - `ignored_fields` lists the stored keys that have no effect. `_definition/parameters.py` calls it for a run's input.
 - `renamed_fields` looks for the signs of a rename in models and dataclasses, and `renamed_keys` in TypedDicts.
-  `_runtime/operations/matching/changed_types.py` calls both, and stops the run or warns.
+  `_runtime/operations/matching/changed_types.py` stops the run or warns. It calls `renamed_keys` only for results.
 
 A *field* belongs to a class, and a *key* to a stored JSON object; with aliases, a field reads several keys. To *probe*
 a key is to put a strange value there, and see whether the loaded value changes. A *record* is a model or a dataclass.
-The *provenance* is the part of a value's type metadata that describes the classes which wrote it (`provenance.py`).
+
+The *provenance* is the part of a value's type metadata that describes its *old type* (`provenance.py`). That is the
+type which wrote the value. For a *received* value, a message or an answer, it is the type which first read it.
 """
 
 from __future__ import annotations
@@ -31,34 +33,35 @@ from osprotocol._values.type_metadata import metadata_for, without_metadata
 from osprotocol.errors import OSProtocolError
 
 _MAX_PROBED_FIELDS = 20
-"""How many candidate fields `ignored_fields` probes. Each probe loads the whole value again."""
+"""How many candidate keys `ignored_fields` probes. Each probe loads the whole value again."""
 _PROBE = {"no type expects this": [[0]]}
 """A value that no real field holds, which `_is_read` puts in a field to see whether anything reads it."""
 
 
 class _FieldLocation(NamedTuple):
-    """The location of a stored field."""
+    """The location of a stored key."""
 
     parent: dict[str, Any]  # a JSON object
     key: str
 
 
 def ignored_fields(codec: Codec[Any], data: bytes, value: Any) -> dict[str, Any]:
-    """Return, by path, the stored fields that have no effect on the `value` that was loaded from `data`.
+    """Return, by path, the data under stored keys that have no effect on the `value` that was loaded from `data`.
 
     The candidates are the keys that disappear when the value is written again. Each is then probed, because an alias or
     a validator may read it under another name. All items of a list share one path, such as ``$.items[].price``.
     """
-    stored = without_metadata(data)
+    stored_json = without_metadata(data)
+    # The probes load the JSON with its provenance appended, so that unions choose the same classes.
     metadata = metadata_for(provenance_of(data).as_notes())
     try:
         # Writing `value` would consume its iterators, so in that case a fresh copy is loaded.
-        rewritten = _rewrite(codec, stored) if codec.prepare().has_iterables else codec.write(value)
+        rewritten = _rewrite(codec, stored_json) if codec.prepare().has_iterables else codec.write(value)
     except OSProtocolError:
         return {}  # A validator has produced something that JSON cannot hold, so there is nothing to compare.
-    if rewritten == stored:
+    if rewritten == stored_json:
         return {}
-    tree = from_json(stored)
+    tree = from_json(stored_json)
     location_by_path: dict[str, _FieldLocation] = {}
     for path, location in _missing_keys(tree, from_json(rewritten), "$"):
         # Among the items of a list, prefer one in which the field is not null.
@@ -99,15 +102,16 @@ def renamed_fields(
         codec: the codec of the current type.
         data: the stored JSON.
         value: the value that was loaded from `data`.
-        provenance: describes the type that wrote the value, or that first received it.
-        is_received: whether the value is a message or an answer. A sender may add any keys, so those prove nothing.
+        provenance: describes the value's old type.
+        is_received: whether the value is a message or an answer. A sender may add any keys, so only the provenance,
+            and not the stored JSON, can then prove that a key was a field.
     """
     compiled = codec.prepare()
     tree = from_json(data)
     metadata = metadata_for(provenance.as_notes())
     with suppress(OSProtocolError):
-        # If the value writes the stored JSON again, no key was dropped. Writing would consume an iterator, so that case
-        # goes on.
+        # A shortcut: if the value writes the stored JSON again, no key was dropped. It is skipped if writing fails, or
+        # would consume an iterator.
         if not compiled.has_iterables and from_json(codec.write(value)) == tree:
             return
     declared = compiled.declared_classes
@@ -121,7 +125,8 @@ def renamed_fields(
             continue
         extras = getattr(record, "__pydantic_extra__", None) or ()
         non_null_keys = (key for key in rename.unread_keys if stored_object[key] is not None)
-        # Report only if a non-null value is really dropped, or ends up as an extra field.
+        # Report only if a non-null value is really dropped. With ``extra="allow"``, the probe would call the key read,
+        # although it only ends up among the extra fields. If the test for null changes, change `_distinct_records` too.
         if any(key in extras or not _is_read(codec, tree, stored_object, key, metadata) for key in non_null_keys):
             yield rename
 
@@ -150,7 +155,7 @@ def _old_class(
     if name in provenance.keys_by_class:
         return _OldClass(set(provenance.keys_by_class[name]), is_proven=has_type)
     if not is_received:
-        # The provenance omits the keys of a class whose JSON has exactly one key for each field.
+        # Our codec wrote the object. A class has no entry if its JSON shows its keys exactly, so use those.
         return _OldClass(set(stored), is_proven=has_type)
     # The class may have been renamed too.
     removed = provenance.keys_by_class.keys() - declared.keys_by_class.keys()
@@ -162,7 +167,10 @@ def _old_class(
 def _possible_rename(
     path: str, record: Any, fields: dict[str, RecordField], stored: dict[str, Any], old_class: _OldClass
 ) -> SuspectedRename:
-    """Return the stored keys that no field reads, and the new fields with defaults. Either may be empty."""
+    """Return a candidate: the stored keys that no field reads, and the new fields with defaults.
+
+    Either may be empty. `renamed_fields` decides whether the candidate is reported.
+    """
     read_keys = {key for field in fields.values() for key in field.keys}
     lost = sorted(old_class.keys.intersection(stored) - read_keys)
     if not old_class.is_proven:
@@ -172,13 +180,17 @@ def _possible_rename(
     defaulted = {
         name: field.keys
         for name, field in fields.items()
+        # In pydantic-core's schema, this type wraps a field that has a default.
         if field.schema["type"] == "default" and old_keys.isdisjoint(field.keys)
     }
     return SuspectedRename(path, short_class_name(type(record)), lost, defaulted, old_class.is_proven)
 
 
 def _distinct_records(declared: DeclaredClasses, value: Any, tree: Any) -> Iterator[tuple[str, Any, dict[str, Any]]]:
-    """Yield the models and dataclasses from `_records`, but only the first with the same class, keys and nulls."""
+    """Yield the models and dataclasses from `_records`, but only the first with the same class, keys and nulls.
+
+    Those three must cover all that `renamed_fields` distinguishes, or a harmless record would hide a later one.
+    """
     seen = set()
     for path, record, stored in _records(declared, value, tree, "$"):
         if type(record) not in declared.fields_by_class:
@@ -209,24 +221,28 @@ def renamed_keys(codec: Codec[Any], data: str | bytes, value: Any) -> Iterator[S
                 )
 
 
-def _records(declared: DeclaredClasses, value: Any, data: Any, path: str) -> Iterator[tuple[str, Any, dict[str, Any]]]:
-    """Yield each model, dataclass and dict in a value, as (path, instance, JSON object that it was read from)."""
+def _records(declared: DeclaredClasses, value: Any, tree: Any, path: str) -> Iterator[tuple[str, Any, dict[str, Any]]]:
+    """Yield each record in a value, and also each dict, as (path, instance, JSON object that it was read from).
+
+    `tree` is the parsed JSON of `value`, and the two are walked side by side.
+    """
     if isinstance(value, RootModel):
-        yield from _records(declared, value.root, data, path)
-    elif isinstance(data, dict) and type(value) in declared.fields_by_class:
-        yield path, value, data
+        yield from _records(declared, value.root, tree, path)
+    elif isinstance(tree, dict) and type(value) in declared.fields_by_class:
+        yield path, value, tree
         for name, field in declared.fields_by_class[type(value)].items():
-            # The field may be stored under any of its keys. Empty data holds no records.
-            field_data = next(filter(None, map(data.get, field.keys)), None)
-            yield from _records(declared, getattr(value, name, None), field_data, f"{path}.{name}")
-    elif isinstance(data, dict | list):
-        if isinstance(value, dict) and isinstance(data, dict):
-            yield path, value, data
-        # Match parts by position where the key does not match, since JSON turns keys into strings.
-        data_by_position = chain(data.values() if isinstance(data, dict) else data, repeat(None))
-        for (key, part), by_position in zip(parts_of(value), data_by_position, strict=False):
-            if isinstance(data, dict):
-                yield from _records(declared, part, data.get(key, by_position), f"{path}.{key}")
+            # Take the first of the field's keys under which something non-empty is stored. Empty JSON holds no records.
+            field_tree = next(filter(None, map(tree.get, field.keys)), None)
+            yield from _records(declared, getattr(value, name, None), field_tree, f"{path}.{name}")
+    elif isinstance(tree, dict | list):
+        if isinstance(value, dict) and isinstance(tree, dict):
+            yield path, value, tree
+        # Find each part's JSON by its key, or else by its position, since JSON turns the key 1 into "1". Parts beyond
+        # the end of the JSON get None.
+        trees_by_position = chain(tree.values() if isinstance(tree, dict) else tree, repeat(None))
+        for (key, part), by_position in zip(parts_of(value), trees_by_position, strict=False):
+            if isinstance(tree, dict):
+                yield from _records(declared, part, tree.get(key, by_position), f"{path}.{key}")
             else:
                 yield from _records(declared, part, by_position, f"{path}[]")
 

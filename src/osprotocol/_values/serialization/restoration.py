@@ -65,9 +65,15 @@ from osprotocol._values.type_metadata import Notes
 PARSER_BY_CLASS: Final[dict[type, Callable[[str], Any]]] = {
     UUID: UUID,
     Decimal: Decimal,
+    # `unfrozen` returns the real class, in case freezegun has replaced it.
     **{cls: cls.fromisoformat for cls in map(unfrozen, (date, time, datetime))},
 }
-"""The classes that are stored as strings and need no declared type, with the function that parses each."""
+"""The classes that are stored as strings and need no declared type, with the function that parses each.
+
+Each entry is also a value of the note ``as``, and released workers raise `KeyError` for one that they do not know. So a
+new class needs a new format in `_lifecycle/value_formats.py`, with a test like `is_too_new_for_0_3`.
+`is_too_new_for_0_2` reads this table, and alone would give the class too old a format.
+"""
 
 
 class _Conversion(NamedTuple):
@@ -100,7 +106,10 @@ _NAME_BY_CLASSES: Final = {
     for name, conversion in _CONVERSION_BY_NAME.items()
     if conversion.original is not bytes
 }
-"""The value of ``as`` for each (original class, loaded class). `RoundTrip` writes the note for bytes by itself."""
+"""The value of ``as`` for each (original class, loaded class).
+
+`RoundTrip` writes the note for bytes by itself, because that depends on how they were encoded.
+"""
 _FACTORY_BY_NAME: Final[dict[str, Any]] = {"": None} | {
     cls.__name__: cls
     for cls in (list, dict, set, frozenset, tuple, int, float, bool, str, bytes, Decimal, deque, Counter, OrderedDict)
@@ -118,6 +127,8 @@ def class_note(cls: type, loaded_class: type) -> Notes:
 def may_depend_on_key_order(notes: Notes) -> bool:
     """Return whether any note relies on position or order, and so may not fit JSON whose keys were reordered."""
     text = to_json(notes).decode()
+    # Searching the compact JSON finds a note at any depth. `ORDER_LABEL` marks classes that the provenance lists in
+    # order.
     return any(fragment in text for fragment in ('"items":[', '"keys":[', f'"{ORDER_LABEL}":[', '"as":"OrderedDict"'))
 
 
@@ -246,6 +257,7 @@ def _restore_items(value: Any, item_notes: list[Any], key_notes: list[Any]) -> A
         value.clear()
         value.extend(parts)
     elif isinstance(value, tuple):
+        # This keeps the class of a named tuple, whose own constructor takes separate arguments.
         return tuple.__new__(type(value), _restore_each(value, item_notes))
     return value
 
