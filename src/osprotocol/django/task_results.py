@@ -1,4 +1,4 @@
-"""A run as the `TaskResultCodec` of Django's tasks framework."""
+"""A run as the `TaskResult` of Django's tasks framework."""
 
 from __future__ import annotations
 

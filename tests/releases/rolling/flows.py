@@ -18,7 +18,7 @@ _HAS_CHECKPOINTS = hasattr(getattr(osprotocol, "CurrentStep", None), "save_check
 def store_something_new(ctx):
     from osprotocol._lifecycle.formats import NEWEST_FORMAT
 
-    ctx._attempt.out.require_format(NEWEST_FORMAT)
+    ctx._attempt.write_buffer.require_format(NEWEST_FORMAT)
 
 
 @step
