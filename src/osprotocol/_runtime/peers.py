@@ -201,7 +201,7 @@ def starved_runs_in(accepts: str | None) -> dict[str, str]:
 
 
 def is_selected(run: RunState, names: Collection[str], load: RunLoader) -> bool:
-    """Return whether a run or one of its ancestors belongs to one of the named workflows."""
+    """Return whether a run or one of its ancestors belongs to a workflow in `names`, such as a worker's targets."""
     current: RunState | None = run
     while current is not None and current.workflow not in names:
         current = None if current.parent is None else load(current.parent)

@@ -193,7 +193,7 @@ def eligibility_of(
     user = user_by_name[person]
     # Each user's addresses are looked up several times below. Without a user, there is nothing to cache.
     if any(user_by_name.values()):
-        query = cache(query)  # Each user's addresses are looked up several times below.
+        query = cache(query)
 
     # First get the facts about these people alone, whose addresses are needed to recognize them in the rules.
     own_facts = _eligibility_of_users(query, user_by_name, workflow)

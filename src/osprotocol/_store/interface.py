@@ -166,7 +166,7 @@ class ChangeFilter:
     """
 
     def is_interested(self) -> bool:
-        """Return whether anything on the event loop receives changes, such as a worker, a handle or a subscriber."""
+        """Return whether anything on the event loop receives changes: a worker, a subscriber or any handle."""
         return True
 
     def is_waiting(self) -> bool:
@@ -318,7 +318,10 @@ class Store(Protocol):
         """
 
     def wait_until_sending(self, start_commit: Callable[[], None], timeout_s: float) -> None:
-        """Call `start_commit`, and block until a commit is decided and about to be sent to the server.
+        """Call `start_commit`, and block until that commit is decided and about to be sent to the server.
+
+        This is only for speed. While the event loop blocks, the writer thread need not compete with it for the GIL. The
+        server then writes the commit while the loop executes runs.
 
         Args:
             start_commit: starts a commit on another thread.
@@ -342,7 +345,7 @@ class Store(Protocol):
         """
 
     async def add_starters_within(self, connection: Any, key: int, names: tuple[str, ...]) -> None:
-        """Add people to those who started a run that so far exists only in the transaction of `connection`."""
+        """Add `names` to the people who started a run that so far exists only in the caller's transaction."""
 
     # ------------------------------------------------- following other processes
 
@@ -355,7 +358,10 @@ class Store(Protocol):
         """Whether the store has stopped listening for the commits of other processes, until `follow` is called."""
 
     def follow(self, at_least_s: float = 0.0) -> None:
-        """Listen for other processes' commits for `at_least_s`, and then for as long as the `change_filter` waits."""
+        """Listen for other processes' commits for `at_least_s`, and then while `ChangeFilter.is_waiting`.
+
+        Call this when something begins to wait for changes, if the store `is_resting`.
+        """
 
     def watch(self, key: int) -> None:
         """Deliver any changes of a run that were skipped before the `change_filter` began to watch that run.
@@ -370,7 +376,10 @@ class Store(Protocol):
         """
 
     def is_behind(self) -> bool:
-        """Return whether there may have been commits since the last `poll`."""
+        """Return whether there may have been commits since the last `poll`.
+
+        `change_feed.py` asks this as it stops polling, so that it misses no commit in between.
+        """
 
 
 class WriteWatcher(Protocol):
@@ -391,8 +400,8 @@ class WriteWatcher(Protocol):
     def report_writes(self, is_on: bool) -> bool:
         """Set whether any write to the file counts as a signal, and return whether the setting took effect.
 
-        The feed turns this on before it stops polling, to notice even a writer that never signals its commit. Such a
-        signal comes before the write's commit is visible.
+        `change_feed.py` turns this on before it stops polling, to notice even a writer that never signals its commit.
+        Such a signal comes before the write's commit is visible.
         """
 
     def drain(self) -> None:

@@ -52,7 +52,11 @@ class _AwaitedOperation(Operation):
 
     @property
     def sequence(self) -> object:
-        """Override `Operation.sequence`: a pure function is its own sequence, and None waits for all earlier work."""
+        """The value that this operation shares with those that must stay before it, if a store reorders a batch.
+
+        A pure function returns itself, and so depends on no other operation. None means that it depends on all earlier
+        ones.
+        """
         return self if self._is_pure else None
 
     def run(self, transaction: Transaction) -> Any:

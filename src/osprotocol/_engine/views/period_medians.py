@@ -111,7 +111,11 @@ class AnswerTimes(NamedTuple):
 
 
 def answers_since(reader: Reader, since: int) -> AnswerTimes:
-    """Return the waits of the requests that were answered at or after `since`, among the newest `SAMPLED_REQUESTS`."""
+    """Return the waits of the requests that were answered at or after `since`.
+
+    Only the `SAMPLED_REQUESTS` that were opened last are read. A request that was opened earlier is missed even if it
+    was answered in the period, and `is_sample` may not show that.
+    """
     rows = reader.rows("newest_answers", (SAMPLED_REQUESTS,))
     waits_us_by_workflow: dict[str, list[int]] = {}
     for workflow, opened_at, closed_at in rows:

@@ -214,7 +214,10 @@ class _QueueHealthReader:
         return names if self._wanted_workflows is None else [name for name in self._wanted_workflows if name in names]
 
     def _lane(self, workflow: str, chosen_queue: str | None = None) -> _Lane:
-        """Return a workflow's lane in the chosen queue, or else in its declared queue. Create it if needed."""
+        """Get or create a workflow's lane in the chosen queue, or for None in its declared queue.
+
+        A chosen queue also sets the lane's `is_chosen`, so that `_workers_of` lists the workers of that queue.
+        """
         lane = self._lanes[workflow, chosen_queue or self._declared_queue_by_workflow.get(workflow, DEFAULT_QUEUE)]
         lane.is_chosen |= chosen_queue is not None
         return lane

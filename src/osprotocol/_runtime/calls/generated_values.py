@@ -112,7 +112,10 @@ class GeneratedValues:
         return UNCERTAIN_GENERATED_VALUES if self.are_uncertain else _current_checksum()
 
     def note_reuse(self, position: str, reused: Recorded) -> None:
-        """Note that the current task reuses a record. A step or child run without a checksum gets this task's."""
+        """Note that the current task reuses a record, which this may modify.
+
+        A step or child run without a checksum gets this task's, which is then written with the reused record.
+        """
         self.confirm(position, reused)
         if reused.is_call and not reused.details.generated_values:
             reused.add_generated_values(self.checksum)

@@ -59,8 +59,8 @@ class Shield:
         if branch.position in self._unshielded_positions or type(branch.wait) is StopWait:
             return False
         frames = stack_of(branch)
-        # An error may leave the `finally` block and enter a handler that also catches cancels, such as ``except
-        # BaseException``. The cancel would have run that handler too, so it is covered.
+        # An error may leave the `finally` block and enter a handler of a `try` statement that would also have caught
+        # the cancel. Such a handler is covered too.
         return is_in_cleanup(frames) or is_in_cancel_handler(frames)
 
     def is_needed(self) -> bool:

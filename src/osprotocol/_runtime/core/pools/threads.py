@@ -196,8 +196,9 @@ class StepThreads(Executor):
                 return
 
     def _run_jobs(self, wakeup: SimpleQueue[bool]) -> bool:
-        """Run jobs until there are none, or until one retires the thread.
+        """Run jobs until there are none, or until a job retires the thread.
 
+        Each round takes a job or becomes idle, provides for the other jobs and the outcomes, and then executes the job.
         Return True if the thread has joined `_idle`. False ends the thread: it has retired, or enough threads are idle.
         """
         is_waking = True
