@@ -36,9 +36,11 @@ RunLoader: TypeAlias = Callable[[int], RunState | None]
 _REQUIRED_FIELDS = 3
 """How many fields a valid entry in the column ``accepts`` has at least: `code`, `input_code` and `version`."""
 STARVED = ""
-"""The key under which the column ``accepts`` lists the runs that are *starved*: the steps that wait for them hold all
-the threads, processes or slots that they need (`_engine/worker/starvation.py`). No workflow has this name, so older
-releases ignore the entry. `CONFIRMED_PAUSES_KEY` in `_store/pauses.py` is another such key."""
+"""The key under which the column ``accepts`` lists a worker's *starved* runs (`_engine/worker/starvation.py`).
+
+The steps that wait for such a run hold all the threads, processes or slots that it needs. No workflow has this name, so
+older releases ignore the entry. `CONFIRMED_PAUSES_KEY` in `_store/pauses.py` is another such key.
+"""
 
 
 class Definition(NamedTuple):

@@ -144,12 +144,12 @@ class GeneratedValues:
     def may_have_shifted(self, recorded: Recorded) -> bool:
         """Return whether shifted values may explain why a call of the current task differs from a record.
 
-        The cases, by the record's checksum:
+        `suspects.py` asks this. The answer depends on the record's checksum:
 
-            confirmed, or empty               no
-            unconfirmed, and not the task's   yes
-            unconfirmed, and the task's       only after a late UUID: another line of code may have got the record's
-            UUID
+        - Confirmed or empty: no.
+        - Unconfirmed, and not the task's: yes.
+        - Unconfirmed, and equal to the task's: only after a late UUID, because another line of code may then have
+          received the UUID that the recorded call had.
         """
         checksum = self._checksum_of(recorded)
         return checksum in self.unconfirmed_checksums and (checksum != _current_checksum() or self._has_late_uuid)

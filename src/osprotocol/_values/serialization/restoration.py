@@ -127,8 +127,8 @@ def class_note(cls: type, loaded_class: type) -> Notes:
 def may_depend_on_key_order(notes: Notes) -> bool:
     """Return whether any note relies on position or order, and so may not fit JSON whose keys were reordered."""
     text = to_json(notes).decode()
-    # Searching the compact JSON finds a note at any depth. `ORDER_LABEL` marks classes that the provenance lists in
-    # order.
+    # Searching the compact JSON finds a note at any depth. Under `ORDER_LABEL`, the provenance lists the classes of
+    # mixed values by position.
     return any(fragment in text for fragment in ('"items":[', '"keys":[', f'"{ORDER_LABEL}":[', '"as":"OrderedDict"'))
 
 
