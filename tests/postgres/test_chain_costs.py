@@ -26,9 +26,9 @@ def counting_round_trips() -> Iterator[Callable[[], int]]:
     begin, exchange = PostgresTransaction.__init__, Connection._exchange
     count = 0
 
-    def note_writer(self: PostgresTransaction, connection: Connection, *arguments: Any) -> None:
+    def note_writer(self: PostgresTransaction, connection: Connection, *arguments: Any, **options: Any) -> None:
         writers.add(connection)
-        begin(self, connection, *arguments)
+        begin(self, connection, *arguments, **options)
 
     def note_trip(self: Connection, *arguments: Any, **options: Any) -> Any:
         nonlocal count
