@@ -44,8 +44,8 @@ async def commit_command(
     request_id = getattr(command, "request_id", None)
     # On a server, this is the signed-in user, who is recorded with the change. Elsewhere it is None.
     actor = acting.get()
-    # `apply` sets these two, for use after the commit. `rejections` has at most one error.
-    rejections: list[Exception] = []
+    # `apply` sets these two anew in each call, for use after the commit. The list has at most one error.
+    errors_after_commit: list[Exception] = []
     has_successor = False
     if (isinstance(command, c.Respond) and is_large(command.answer)) or writes_files(command):
         # This moves the commit from the event loop to the writer's thread.
@@ -54,7 +54,7 @@ async def commit_command(
     def apply(transaction: Transaction) -> tuple[RunState, Any]:
         nonlocal has_successor
         complete_command = command
-        rejections.clear()  # the writer calls this again after a conflict
+        errors_after_commit.clear()  # the writer calls this again after a conflict
         if isinstance(command, c.OpenRequest):
             # A new request needs a row key of its own, which only the transaction can allocate.
             complete_command = command._replace(key=transaction.next_request_key())
@@ -62,7 +62,7 @@ async def commit_command(
         has_successor = run.successor is not None
         if not run.id.startswith(run_id):
             raise RunNotFoundError(run_id)  # the run was deleted, and its key was reused
-        # Raises if a vote would answer this run's interrupt, but may be meant for a descendant's open approval.
+        # Raises if a vote would answer this run's `ctx.interrupt`, but may be meant for a descendant's open approval.
         answer_checks.check_no_approval_below(transaction, run, command)
         try:
             decision = transaction.apply(key, complete_command, request_id, actor)
@@ -74,19 +74,21 @@ async def commit_command(
             raise
         # `decide` returns an error instead of raising it if the change must be committed all the same.
         if decision.error is not None:
-            rejections.append(decision.error)
+            errors_after_commit.append(decision.error)
+        # This writes to the run's log within the transaction, so it is safe to repeat.
         answer_checks.log_answer(transaction, command, decision)
         return decision.state, decision.reply
 
     is_synced = isinstance(command, _SYNCED_COMMANDS)
     try:
-        # `is_pure` lets the store call `apply` in additional dry runs, to fetch its reads together with those of
-        # others.
+        # `is_pure` promises that `apply` is safe to repeat. The store may then call it in additional dry runs, to fetch
+        # its reads together with those of others.
         state, reply = await writer.execute(apply, force_sync=is_synced, is_pure=True)
+    # These are the errors that an action on an ended run raises. The note names the run's retry or fork.
     except successors.REJECTIONS as error:
         if has_successor:
             await successors.add_successor_note(readers, error)
         raise
-    if rejections:
-        raise rejections[0]
+    if errors_after_commit:
+        raise errors_after_commit[0]
     return state, reply

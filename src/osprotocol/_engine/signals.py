@@ -1,14 +1,16 @@
 """Signal handling: an orderly shutdown on SIGTERM, early notice of Ctrl-C, and clean handlers after a fork.
 
-By default, SIGTERM ends a process at once, in the middle of its steps. `connect.py` calls `stop_on_sigterm` for an
-engine, and `unregister_engine` when it closes. If the program has no handler of its own, SIGTERM then leads through
-`_on_sigterm`, `_close_and_terminate` and `_terminate`: the engines close first, and then the signal ends the process.
+- **SIGTERM** by default ends a process at once, in the middle of its steps. `connect.py` calls `stop_on_sigterm` for an
+  engine that has a worker, and `unregister_engine` when it closes. If the program has no handler of its own, the signal
+  then leads through `_on_sigterm`, `_close_and_terminate` and `_terminate`: the engines close first, and then the
+  signal ends the process.
+- **Ctrl-C**, like SIGTERM, may also kill the subprocess of a step. `note_interruption` sets a flag for the whole
+  process (`is_interrupted`), so that the worker attributes the failure of such a step to the signal.
+- **A forked child** inherits Python's signal handlers, which would act on its parent's engines. So importing this
+  module registers fork hooks that reset the handlers in the child.
 
-A signal may also kill the subprocess of a step. `note_interruption` records that a signal has come, so that the worker
-attributes the failure of such a step to the signal.
-
-A forked child inherits Python's signal handlers, which would act on its parent's engines. So importing this module
-registers fork hooks that reset the handlers in the child.
+*Our* handlers are those installed with `set_handler`: the two in this module, and that of `cli/interrupt.py`, which
+handles all `STOP_SIGNALS` for the command `osp`. Any other handler is the *program's*.
 """
 
 from __future__ import annotations
@@ -79,7 +81,7 @@ def noting_ctrl_c() -> Iterator[None]:
             signal.signal(signal.SIGINT, stop_program)
         del _our_handler_by_signal[signal.SIGINT]
         if not _terminating.is_set():
-            # Clear the record, because the program may catch the `KeyboardInterrupt`, and execute more runs.
+            # False clears the flag, because the program may catch the `KeyboardInterrupt`, and execute more runs.
             note_interruption(False)
 
 
@@ -96,9 +98,14 @@ def stop_on_sigterm(engine: EmbeddedEngine) -> None:
 def _is_sure_of_no_sigterm() -> bool:
     """Return whether this process has certainly not received a SIGTERM.
 
-    That is only known if the handler is ours. A host with its own handler, such as a web server, may stop its worker
-    long after the signal.
+    The pool of step processes (`process_pool.py`) asks when one of those gets a SIGTERM. With True, the signal was
+    meant for that process alone, and the pool terminates it. With False, the worker's shutdown decides when the step
+    ends.
+
+    The answer can be True only if the handler is ours. A program with its own handler, such as a web server, may stop
+    its worker long after the signal.
     """
+    # Our handler may also be that of `osp`. The default is not None, which `getsignal` returns for a handler set in C.
     is_handled_by_us = signal.getsignal(signal.SIGTERM) == _our_handler_by_signal.get(signal.SIGTERM, _on_sigterm)
     return is_handled_by_us and not is_interrupted()
 
@@ -121,9 +128,11 @@ def _on_sigterm(number: int, frame: FrameType | None) -> None:
         _terminate()
     # Record this at once, because a step may fail from the same signal before the event loop begins the shutdown.
     note_interruption()
-    # From here on, osprotocol ends the process, and does so by force if the engines have not closed by the deadline.
+    # `is_ours` tells `_foundation/exit.py` that osprotocol, and not the program, ends the process. It does so by force
+    # if the engines have not closed by the deadline.
     process_exit.is_ours = True
     process_exit.set_deadline(max(engine.shutdown.grace_s for engine in engines) + CLEANUP_S, _SIGTERM_EXIT_CODE)
+    # Only engines of the main thread are registered, so this loop runs there, as `_terminate` requires.
     asyncio.run_coroutine_threadsafe(_close_and_terminate(engines), engines[0].worker.loop)
 
 
@@ -142,6 +151,7 @@ async def _close_and_terminate(engines: list[EmbeddedEngine]) -> None:
 def _terminate() -> NoReturn:
     """Release the remaining runs to other workers, and end the process as an unhandled SIGTERM would."""
     try:
+        # This hands over the runs whose steps still execute, so the process must end right afterward.
         process_exit.release_runs()
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
         signal.raise_signal(signal.SIGTERM)
@@ -161,7 +171,7 @@ def _before_fork() -> None:
     may_be_pool = _step_has_forked and threading.current_thread() is not threading.main_thread()
     _fork_state.is_for_step = is_in_step or may_be_pool
     # A pool may terminate the child right away. A signal that came before the child has reset its handlers would be
-    # lost, whereas a blocked signal is delivered afterward.
+    # lost, whereas a blocked signal is delivered afterward. The dict serves as the set of its keys.
     _fork_state.mask = signal.pthread_sigmask(signal.SIG_BLOCK, _DEFAULT_HANDLER_BY_SIGNAL)
 
 

@@ -1,7 +1,8 @@
 """The rules of a request beyond its list of approvers: exclusions, delegations, escalation and reminders.
 
 They are stored in the column `RequestState.rules`, as JSON of the fields that differ from their defaults. Workers of
-earlier releases reject keys that they do not know, so adding a field breaks them. `eligibility.py` applies the rules.
+earlier releases reject keys that they do not know, so they cannot read a request in which a new field is set. See
+`_REASSIGNED` for a way around that. `eligibility.py` applies the rules.
 """
 
 from __future__ import annotations
@@ -38,8 +39,8 @@ class Rules(NamedTuple):
         escalate_to: who may also answer from `escalate_at` on.
         escalate_at: the instant of the escalation, in microseconds.
         escalated: `escalate_to` has been added to the request's approvers.
-        handed: the delegations and reassignments.
-        remind_ms: the interval at which people who have not answered are notified again.
+        handed: the rights to answer that were handed on, by delegation or reassignment.
+        remind_ms: the interval, in milliseconds, at which people who have not answered are notified again.
     """
 
     not_by: tuple[str, ...] = ()

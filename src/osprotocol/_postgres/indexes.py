@@ -26,7 +26,10 @@ _INDEXES = """
 SELECT relname::text, indisvalid FROM pg_index JOIN pg_class c ON c.oid = indexrelid
 WHERE relnamespace = to_regnamespace($1) AND (SELECT max(version) FROM migrations) = $2
 """
-"""Lists each index of the schema and whether it is valid. Returns no rows unless the schema has the version $2."""
+"""Lists each index of the schema and whether it is valid. Returns no rows unless the schema has the version $2.
+
+`Queries` adds the schema to the table name ``migrations``.
+"""
 _TRY_BUILD_LOCK = """
 SELECT pg_try_advisory_xact_lock(hashtext('osprotocol indexes ' || $1)) AND NOT EXISTS (
   SELECT FROM pg_stat_progress_create_index JOIN pg_locks USING (pid) JOIN pg_class c ON c.oid = relation
@@ -55,7 +58,8 @@ def unfinished_indexes(connection: Connection, address: Address) -> dict[str, li
         return {}
     drop_prefix = f"DROP INDEX CONCURRENTLY IF EXISTS {schema}."
     statements_by_index: dict[str, list[str]] = {}
-    # The indexes that should exist are those that any migration script creates.
+    # The indexes that should exist are those that any migration script creates, even if a later script only drops them.
+    # If several scripts create the same name, the last definition wins.
     for name, definition in migrations.CREATE_INDEX.findall("\n".join(migrations.MIGRATIONS.values())):
         if not validity_by_index.get(name):  # missing or invalid
             create = f"CREATE INDEX CONCURRENTLY {name} {definition.replace('{schema}', schema)}"
@@ -115,6 +119,8 @@ class IndexBuilder:
             ):
                 if names := unfinished_indexes(self._connection, self._address):
                     notify(f"building the indexes {', '.join(names)}; each waits for all older transactions")
+                # `names` does not change. The loop waits for this process's turn, and `_try_to_build` reads what is
+                # left then.
                 while names and not self._closed.is_set():
                     if self._try_to_build(self._connection):
                         break

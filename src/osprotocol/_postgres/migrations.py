@@ -2,12 +2,21 @@
 
 Each version has a script in ``sql/``, and the table ``migrations`` records the versions that were applied. Every store
 calls `migrate` when it opens, and an advisory lock keeps two processes from applying the same scripts. An upgrade must
-not stall the other processes for long. So it waits only briefly for table locks and tries again, and it leaves new
-indexes to `indexes.py`, which builds them concurrently.
+not stall the other processes for long. So `_online_script` leaves new indexes to `indexes.py`, `_plan_upgrade` divides
+the work into transactions, and `_lock_tables` waits only briefly for locks and tries again.
 
 To change the schema, add ``sql/version_N.sql``, list it in `MIGRATIONS` and `OLDEST`, and raise `SCHEMA_VERSION` to N.
-Never edit a released script. The patterns below find statements by their spelling, so begin each statement on a new
-line and write names as ``{schema}.name``. A new table must also be added to `_TABLES` in `_postgres/queries.py`.
+Never edit a released script. A new table must also be added to the table names in `_postgres/queries.py`, and to the
+SQL function ``replan_if_grown`` as ``version_23.sql`` does.
+
+An upgrade finds statements by their spelling, so a script must follow these rules:
+
+- Begin each statement on a new line, and write names as ``{schema}.name``. End the name of a view in ``_view``.
+- Only a name after ``TABLE``, ``VIEW``, ``ON`` or ``REFERENCES`` is locked in advance; that of an ``UPDATE`` is not.
+- ``CREATE INDEX`` and ``DROP INDEX`` take effect only after the upgrade, so the script must not rely on them.
+- ``ADD COLUMN`` on one of the `_SEPARATELY_LOCKED_TABLES` runs first, so it must not depend on other statements. Any
+  other change to such a table locks it together with the rest.
+- Find rows by index, because sequential scans are turned off.
 """
 
 from __future__ import annotations
@@ -89,8 +98,9 @@ AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
 """
 """Lists the backend pid and virtual transaction id of each holder of a lock that blocks ours on the relation $1.
 
-If $2 is true, we want ``ACCESS EXCLUSIVE``, which every lock blocks. Otherwise we want ``SHARE UPDATE EXCLUSIVE``,
-which ordinary reads and writes do not block.
+If $2 is 1, we want ``ACCESS EXCLUSIVE``, which every lock blocks. Otherwise we want ``SHARE UPDATE EXCLUSIVE``,
+which ordinary reads and writes do not block. A prepared transaction has no pid, so its text completes the words
+"backend pid" in the message of `_lock_tables`.
 """
 CREATE_INDEX = re.compile(r"^CREATE INDEX (\w+) ([^;]+);", re.MULTILINE)
 """Matches the name and definition of each index that an upgrade leaves to `indexes.py`.
@@ -149,11 +159,13 @@ def migrate(connection: Connection, address: Address) -> None:
     with translating_errors(address.display_url):
         version = read_schema_version(connection, address)
         try:
+            # A second round is needed only if another process has meanwhile upgraded the schema part of the way.
             while version < SCHEMA_VERSION:
                 for transaction in _plan_upgrade(connection, address, version):
                     connection.begin_long()
                     connection.execute("SELECT pg_advisory_xact_lock(hashtext($1))", (f"osprotocol {address.schema}",))
-                    # Another process may have upgraded the schema while this one waited for the lock.
+                    # Only the plan's last transaction changes the version. So another version means that another
+                    # process has upgraded the schema, and the rest of this plan is skipped.
                     if read_schema_version(connection, address) == version:
                         if version == 0:
                             _create_schema(connection, address)
@@ -184,6 +196,7 @@ def _plan_upgrade(connection: Connection, address: Address, version: int) -> lis
     """
     script = ""
     for number in range(version + 1, SCHEMA_VERSION + 1):
+        # A new schema (version 0) has no rows and no other users, so it gets the scripts unchanged.
         script += _online_script(connection, number) if version else MIGRATIONS[number]
         script += f"INSERT INTO {{schema}}.migrations (version, oldest) VALUES ({number}, {OLDEST[number]});"  # noqa: S608
     if version == 0:
@@ -200,7 +213,8 @@ def _plan_upgrade(connection: Connection, address: Address, version: int) -> lis
     tables_to_lock = [name for name in dict.fromkeys(_REFERENCED_RELATION.findall(script)) if name in existing_tables]
     # Even roles that run older code need privileges on the new tables and functions, because triggers use them.
     roles = [role for (role,) in connection.execute(_GRANTEES, (address.schema,)).rows]
-    # The probe only takes the locks, so that a long transaction stops the upgrade before anything has changed.
+    # The probe only takes the locks, so that a long transaction stops the upgrade before anything has changed. It
+    # shares its list with the last transaction, which thus begins with the order of locks that has worked.
     probe = _UpgradeTransaction(tables_to_lock, "")
     return [probe, *column_transactions, _UpgradeTransaction(tables_to_lock, script, roles)]
 
@@ -244,6 +258,7 @@ def _try_lock_tables(connection: Connection, address: Address, names: list[str])
     second takes ``ACCESS EXCLUSIVE`` locks. The flag beside the returned name is True if the second round failed. A
     view is recognized by the suffix ``_view``, so a new view must have it.
     """
+    # The LOCK statement below appends "EXCLUSIVE" to each mode.
     for mode, timeout_s in (("SHARE UPDATE", _VACUUM_TIMEOUT_S), ("ACCESS", _LOCK_TIMEOUT_S)):
         deadline = monotonic_s() + timeout_s
         is_exclusive = mode == "ACCESS"
@@ -280,8 +295,8 @@ def _online_script(connection: Connection, number: int) -> str:
     script = CREATE_INDEX.sub("", MIGRATIONS[number])
     script = _DROP_INDEX.sub(rename_instead, script)
     if number == 4 and not connection.rows("find_setting", ("moved-from",)):
-        # Old releases only: these statements repair rows that ``osp move`` copied from a file, and this schema has
-        # none.
+        # Old releases only: the WITH and UPDATE statements of version 4 repair rows that ``osp move`` copied from a
+        # file. Without the setting "moved-from", the schema has no such rows.
         script = re.sub(r"(?m)^(WITH|UPDATE) [^;]+;", "", script)
     # Migrations after version 4 must find their rows by index, so plans that read whole tables are turned off for them.
     may_scan = number <= 4

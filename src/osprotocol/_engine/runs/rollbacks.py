@@ -2,15 +2,18 @@
 
 A *saga* is a `ctx.saga` block, whose registered *undos* run in a *rollback* if the block fails. A retry *discards* a
 rolled-back saga: it drops the saga's records and executes the whole block again. That is safe only under these rules,
-which `kept_records.py` and `retry_fork.py` apply:
+which `kept_records.py` and `retry_fork.py` apply for a new run, and `failed_attempts.py` for an automatic retry:
 
 - Every undo has run (`obstacle_to_retry`).
 - An at-most-once step in the saga runs again only if a person confirms it (`calls_to_confirm`).
 - A child run inside an incomplete saga is not retried or forked by itself (`check_ancestors`).
 - The new saga does not get the random values of a saga that was undone (`avoid_undone_branches`).
 
-A *call* is a step or a child run. `plan.forgotten` has the positions that the retry executes again, and `block_of`
-returns the position of the saga around a position, if any. A run whose format is below `SAGAS` has no saga.
+A saga is *open* until it has completed or finished its rollback. It is *incomplete* if it is open or has rolled back. A
+*call* is a step, a child run or a `ctx.start`, which the journal records as a step.
+
+`plan.forgotten` has the positions that the retry executes again, and `block_of` returns the position of the saga around
+a position, if any. A run whose format is below `SAGAS` has no saga.
 """
 
 from __future__ import annotations
@@ -36,6 +39,7 @@ from osprotocol._values.json import decode_or
 from osprotocol.errors import InvalidTransitionError, _prices
 
 _UNDO_BY_HAND = f"check what is left of that work and undo it by hand, then start a new run ({_prices.NEW_RUN})"
+"""The advice if a retry is rejected. `_prices.NEW_RUN` is the warning that a new run repeats all work."""
 
 # ------------------------------------------------------- undos that have not run
 
@@ -66,6 +70,7 @@ def _missing_undo(history: History) -> str | None:
             return "has ended before a saga was rolled back"
         if block.skipped_undos:
             return f"has skipped the undo {block.skipped_undos[0]} of a saga"
+        # A person has let the rollback continue without waiting.
         if block.has_skipped_wait:
             return "has rolled back a saga before all of its work had ended"
     return None
@@ -74,6 +79,7 @@ def _missing_undo(history: History) -> str | None:
 def children_to_repeat(history: History, plan: RetryPlan) -> Iterator[Recorded]:
     """Yield the records of the child runs whose outcomes a retry does not keep."""
     forgotten = set(plan.forgotten)
+    # `reusable` has the records that an earlier retry took from their positions, and that no call has reused yet.
     for record in (*history.recorded.values(), *history.reusable):
         if record.kind == "child" and (record.completed is None or record.position in forgotten):
             yield record
@@ -119,39 +125,45 @@ def calls_to_confirm(
         for position, record in history.recorded.items()
         if record.is_call and block_of(position, discarded) and not is_in_rollback(position, blocks)
     ]
-    started = _families_of(transaction, _newest_runs(transaction, calls))
-    # Prefetch the current chapters, which `_may_have_unrepeatable_step` reads.
-    transaction.prefetch("events_of_run", ((run.key, run.chapter - 1, ALL_ROWS) for run in started))
-    notes = []
+    related_runs = _families_of(transaction, _newest_runs(transaction, calls))
+    # Only for speed: prefetch journals for `_may_have_unrepeatable_step`, which reads any others by itself.
+    transaction.prefetch("events_of_run", ((run.key, run.chapter - 1, ALL_ROWS) for run in related_runs))
+    markers = []
     for call in calls:
         # `run_id` is set for a child run and for a `ctx.start`.
-        is_nested = call.run_id is not None and _may_have_unrepeatable_step(transaction, call.run_id)
-        if is_nested or _may_be_unrepeatable(call, is_automatic=is_automatic):
-            facts = UndoneCall.Facts(call.kind, call.name or "", call.fingerprint.arguments, is_nested)
-            # Markers are stored as `PATCH` events, here with the facts as the value.
-            notes.append(c.Note(PATCH, facts.text, call.position, UndoneCall.name))
-    return notes
+        is_unrepeatable_inside = call.run_id is not None and _may_have_unrepeatable_step(transaction, call.run_id)
+        if is_unrepeatable_inside or _may_be_unrepeatable(call, is_automatic=is_automatic):
+            facts = UndoneCall.Facts(call.kind, call.name or "", call.fingerprint.arguments, is_unrepeatable_inside)
+            # A `Note` is an event to write. Every marker is a `PATCH` event, and is told apart by its name.
+            markers.append(c.Note(PATCH, facts.text, call.position, UndoneCall.name))
+    return markers
 
 
 def _may_be_unrepeatable(call: Recorded, *, is_automatic: bool) -> bool:
     """Return whether a call may have had its effect, and may be an ``at_most_once`` step.
 
-    The journal does not store that option, but such a step records its start before it executes. An inherited or reused
-    record may have lost that start, and so counts too. A wrong True only marks a call that needed no mark.
+    The journal does not store that option, but such a step writes ``step.started`` before it executes. A *copied*
+    record may have lost that event, and so counts too: one that was inherited from another run, or reused from an
+    earlier attempt.
+
+    A wrong True is harmless, because `UndoneCalls` checks the declared option when the code makes the call again. A
+    wrong False may repeat an effect.
     """
     if call.is_start:  # a `ctx.start`
         return call.run_id is not None  # the started run may execute such a step later
     # A tentative step only waits for its next try, or was postponed.
     if call.kind != "step" or call.is_tentative:
         return False
+    # The effect is unknown if the step failed by being cut off, as by a timeout or a crash.
     has_failed_cleanly = call.failure is not None and not call.has_unknown_effect
     if has_failed_cleanly and not is_automatic:
         return False  # As outside a saga, the person who retries has decided to repeat the failed step.
+    # `begun` is the newest event of the step's beginning. An ordinary step has none, and only writes its outcome.
     if call.begun is None:
         # An inherited record has no code version, and a reused outcome has no start time.
         is_copied = call.code is None or call.last.started_at is None  # so its start event may be missing
         return is_copied
-    # A step whose record begins with a request was in doubt, and a person was asked whether it had its effect.
+    # If the step was in doubt, the request that asked a person about its effect has replaced ``step.started``.
     return call.begun.type == "request.opened" or _is_at_most_once_start(call.begun)
 
 
@@ -212,14 +224,17 @@ def _may_be_undone(transaction: Transaction, child: RunState, parent: RunState) 
 
 
 def avoid_undone_branches(transaction: Transaction, kept: History, other: RunState | None) -> None:
-    """Mark in `kept` the sagas that `other` has discarded or not completed, so that they get new random values.
+    """Add markers to `kept`, so that its sagas do not get the random values of those that `other` may have undone.
 
-    The body of a saga is a numbered branch, and a `DiscardedSaga` marker gives the next saga at that position a higher
-    number. The code may pass a random value to a service as an idempotency key. With the same value, the service would
-    treat the call as done, although it was undone.
+    The code may pass a random value to a service as an idempotency key. With the same value, the service would treat
+    the call as done, although it was undone. Random values derive from the run's seed and from the branch that asks for
+    them, and the body of a saga is a numbered branch. So if `other` has rolled back the saga at ``3`` with the body
+    ``3.1``, a `DiscardedSaga` marker makes the new run use ``3.2``.
 
-    `kept` is the new run's history. `other` is a run with the same seed, such as its source; None if that run is
-    deleted.
+    Args:
+        transaction: reads the journal of `other`. Nothing is written here.
+        kept: the history that the new run inherits. It is changed in memory; `note_patch` adds a marker.
+        other: a run with the same seed, such as the source of the new run; None if that run is deleted.
     """
     if other is None or other.format < SAGAS:
         return

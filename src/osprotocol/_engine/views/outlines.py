@@ -1,7 +1,8 @@
-"""Reads outlines: brief summaries of runs, with which a parent shows its children.
+"""Reads outlines: brief summaries of runs, with which a parent shows its children and a schedule checks its run.
 
 An `Outline` has a run's title, its status and a few flags. One query returns the outlines of many runs, whereas full
-snapshots would take several queries for each run.
+snapshots would take several queries for each run. The columns, for all queries and both stores, are listed in
+`_OUTLINE` in `_store/queries.py`.
 """
 
 from __future__ import annotations

@@ -8,8 +8,8 @@ A record is ``running`` from its first event until its outcome makes it ``comple
 
 - A short step writes only its outcome. A longer one is listed in a ``steps.running`` event, and the engine adds the
   steps of its own process with `StepRecords.add_running`.
-- A retry or fork *sets aside* the operations that it does not replay. Their records leave the list, and return if the
-  retry reuses their outcome.
+- A retry or fork *sets aside* the operations that it does not replay. Their records leave the list. A record returns
+  if its outcome is reused at the same position; an outcome that is reused elsewhere gets a new record.
 - A saga's *undos* are steps at positions that `UndoTracker` (`_lifecycle/undos.py`) recognizes.
 
 `step_pages.py` builds the same records from a selection of the events. If `StepRecords.read` learns a type of event
@@ -62,7 +62,7 @@ class StepRecords:
         may_have_checkpoints: whether an event has announced that a step saves checkpoints.
         checkpoints: the checkpoints that `to_list` adds to the records. The caller sets them.
         _executing: the positions of the steps with a try in progress, according to the events so far.
-        _reusable: by position, the records that a retry has set aside, which return if their outcome is reused.
+        _reusable: by position, all records that a retry has set aside, even those that it executes again.
     """
 
     def __init__(self) -> None:
@@ -76,7 +76,14 @@ class StepRecords:
 
     @reads_stored
     def read(self, event: Event) -> None:
-        """Update the records with the next event.
+        """Update the records with the next event, according to its type.
+
+        - `SET_ASIDE_EVENTS` (a retry or fork) remove records.
+        - `STEPS_RUNNING` (``steps.running``) marks the steps that it lists as running.
+        - `STEPS_OVER` (the run was claimed, parked, recovered, retried or ended) interrupt what was running.
+        - `POSTPONED` (``step.postponed``) and `STEP_QUEUED` take back the start of a try.
+        - `START_EVENTS` (such as ``sleep.started``, and also ``step.retrying``) leave an operation running.
+        - `OUTCOME_EVENTS` (such as ``step.completed`` and ``step.failed``) end an operation.
 
         Raises:
             CorruptDatabaseError: the event is damaged.
@@ -90,8 +97,8 @@ class StepRecords:
         if self._restore_reused(event):
             return
         if event.type == STEPS_RUNNING:
-            for facts in decode(event.value)["steps"]:
-                self.add_running(facts)
+            for running_step in decode(event.value)["steps"]:
+                self.add_running(running_step)
         elif event.type in STEPS_OVER:
             # No step is still executing after such an event. If the run has ended, its sleeps, requests and waits for
             # children are over too.
@@ -100,7 +107,7 @@ class StepRecords:
         # A step whose start is in the journal did not begin after all, or has to wait for its limit first.
         elif event.type == POSTPONED or (event.type == STEP_QUEUED and event.position in self._executing):
             self._withdraw_start(event.position or "")
-        # The delivery of a cancel, and a value that was merely recorded, are not listed as operations.
+        # ``value.recorded`` is the outcome of a call such as `ctx.now()`, which is not listed as an operation.
         elif event.type in START_EVENTS | OUTCOME_EVENTS and event.type not in (CANCEL, "value.recorded"):
             self._update_record(event)
 
@@ -109,9 +116,10 @@ class StepRecords:
         return [*with_checkpoints(self.records.values(), self.checkpoints), *self.unrecorded()]
 
     def unrecorded(self) -> list[StepRecord]:
-        """Return the records that end the list: steps known only from a checkpoint, and then skipped undos.
+        """Return the entries that are not in `records`: steps known only from a checkpoint, and then skipped undos.
 
-        A step has no record if it was cut off in its first moments, or if a retry has set it aside to execute it again.
+        A step is missing from `records` if it was cut off in its first moments, or if a retry has set it aside to
+        execute it again.
         """
         missing = (checkpoint for checkpoint in self.checkpoints if checkpoint.position not in self.records)
         return [*map(self._record_from_checkpoint, missing), *self.skipped]
@@ -132,12 +140,14 @@ class StepRecords:
     def _withdraw_start(self, position: str) -> None:
         """Take back the start of a try that did not begin after all. The record stays if the step had earlier tries."""
         self._executing.discard(position)
+        # `attempts` is the number of the current try, which each ``step.retrying`` raises.
         if position in self.records and self.records[position].attempts == 1:
             del self.records[position]
 
     def _set_aside(self, event: Event) -> None:
         """Move the records that the event of a retry or fork lists from `records` to `_reusable`."""
-        # Both are positions. The retry executes the forgotten ones again, and may reuse the outcomes of the offered.
+        # Both are lists of positions. The retry executes the forgotten operations again, and may reuse the outcomes of
+        # the offered ones. The list treats both alike, since only a later event shows what was reused.
         forgotten, offered = set_aside_by(event)
         # A saga that is executed again uses new positions, so the records of its rolled-back round can stay.
         forgotten = [position for position in forgotten if not self._undos.is_rolled_back(position)]
@@ -151,7 +161,8 @@ class StepRecords:
     def _restore_reused(self, event: Event) -> bool:
         """Restore the earlier record if an event reuses an outcome from before a retry. Return whether it does."""
         position = event.position
-        # A reused outcome is a completion that has neither a start time nor an earlier event of its own.
+        # A reused outcome, whether a result or a failure, was not executed here. So its event has no start time, and no
+        # earlier event has made a record at its position. Any other event is rejected.
         if (
             event.started_at is not None
             or event.type not in OUTCOME_EVENTS
@@ -166,7 +177,10 @@ class StepRecords:
         return True
 
     def add_running(self, facts: dict[str, Any]) -> None:
-        """Mark a step as executing. `facts` is its `RunningStep.facts`, from memory or from an event."""
+        """Mark a step as executing. `facts` is the dict `RunningStep.facts`, from memory or from an event.
+
+        This builds the record without `_running_record`, so a field that must last across tries is needed in both.
+        """
         position, progress = facts["key"], facts.get("progress")
         previous = self.records.get(position)
         self.records[position] = StepRecord(
@@ -208,7 +222,8 @@ class StepRecords:
             try:
                 self.records[position] = _with_outcome(record, event)
             except CorruptDatabaseError as damage:
-                # The operation has ended, but its outcome is unreadable. Show the damage as its error.
+                # The outcome is unreadable, so it is unknown whether the operation has failed. It is shown as
+                # completed, with the damage as its error.
                 error = ErrorInfo(type=type(damage).__name__, message=str(damage))
                 ended_fields = {"status": "completed", "ended_at": readable_datetime(event.at), "error": error}
                 self.records[position] = record.model_copy(update=ended_fields)
@@ -260,6 +275,7 @@ def _with_outcome(record: StepRecord, event: Event) -> StepRecord:
     result = error = None
     attempts = record.attempts
     if event.type == "step.failed":
+        # A step's event has the fields of the error at its top level.
         error = _error_info(data, data)
         attempts = data.get("attempts", attempts)
     elif event.type != "child.completed":
@@ -277,7 +293,8 @@ def _with_outcome(record: StepRecord, event: Event) -> StepRecord:
         "error": error,
         "attempts": attempts,
     }
-    return record.model_copy(update=ended_fields)._with_annex_of(event.value)  # keeps the value's type metadata
+    # `_with_annex_of` attaches the event's type metadata to the record, since `data` is plain JSON.
+    return record.model_copy(update=ended_fields)._with_annex_of(event.value)
 
 
 def _error_info(error_fields: dict[str, Any], event_data: dict[str, Any]) -> ErrorInfo:
@@ -289,6 +306,7 @@ def _error_info(error_fields: dict[str, Any], event_data: dict[str, Any]) -> Err
         type=error_fields["type"],
         message=error_fields["message"],
         code=error_fields.get("code"),
+        # Of the stored details, only the descriptions of the failed items are shown.
         details=item_details(items_in(event_data.get("details"))),
         traceback=error_fields.get("traceback"),
     )

@@ -1,11 +1,13 @@
 """Applies the user's serializers to a value of which only an excerpt is stored, such as a failed step's argument.
 
 An *excerpt* is a shortened rendering of a value for people to read. It is stored, so it must not reveal what the
-value's own JSON would hide: a field that a serializer encrypts, or one that is excluded. Parts without such rules are
-returned unchanged, for `display_data` to render later.
+value's own JSON would hide: a field that a serializer encrypts, or one that is excluded. A value's items and fields
+(here called its *parts*) that have no such rules are returned unchanged, for `display_data` to render later.
 
-`_runtime/calls/argument_display.py` calls `serialized_form` before it builds an excerpt. The *parts* of a value are its
-items and fields, a *record* is a model or a dataclass, and a `CompiledType` holds pydantic's serializer for a type.
+`_runtime/calls/argument_display.py` calls `serialized_form` before it builds an excerpt. That module and
+`_values/tagged/exceptions.py`, which stores exceptions, also ask `is_hidden_by_serializers`.
+
+A *record* is a model or a dataclass, and a `CompiledType` holds pydantic's serializer for a type.
 """
 
 from __future__ import annotations
@@ -65,7 +67,7 @@ def is_hidden_by_serializers(value: Any, annotation: Any = Any) -> bool:
 
 def _texts_in(value: Any) -> set[str]:
     """Return all strings and bytes in a value, as `display_data` renders them."""
-    return {display_data(part) for level, _ in levels_of(value) for part in level if type(part) in (str, bytes)}
+    return {display_data(part) for level, _classes in levels_of(value) for part in level if type(part) in (str, bytes)}
 
 
 def placeholder(value: Any) -> str:
@@ -79,6 +81,7 @@ def _compiled_if_customized(annotation: Any) -> CompiledType | None:
         compiled = compiled_type(annotation)
     # Compiling runs the type's own hooks, and a step's parameter may have any type.
     except Exception:  # noqa: BLE001
+        # `serialized_form` then still applies the serializers of the classes in the value.
         return None
     return compiled if compiled.has_user_serializers or compiled.excluded_fields else None
 
