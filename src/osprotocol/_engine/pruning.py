@@ -5,6 +5,12 @@ batch, `prune` in `runs/retention.py` deletes each run with its child runs, and 
 
 A *started* run is a run that a matching run or its children began with `ctx.start`. Unlike a child run, it is not
 deleted with its starter unless the caller asks for that. A `key` is always the key of a run.
+
+The reason why a run remains (`KeptReason`, which is not about the ``keep`` option) has one of two sources, and each
+reason must have only one:
+
+- `Prune.run` notes "needed", "webhook" and "started" for the runs that it comes across.
+- `Prune.remaining` queries the store for "unfinished", "child" and "newer".
 """
 
 from __future__ import annotations
@@ -31,7 +37,8 @@ _BATCH_SIZE = 100
 _MAX_LISTED_IDS = 20
 """The most run ids that the report lists for one reason.
 
-In a prune by label, the limit does not apply to the reasons "needed", "webhook" and "started".
+In a prune by label, the limit does not apply to "needed", "webhook" and "started". Once their starters are deleted, no
+filter finds the started runs, so the report is the only way to learn their ids.
 """
 _MESSAGE_BY_REASON: dict[KeptReason, str] = {
     "unfinished": "not ended; cancel, then prune again",
@@ -62,25 +69,29 @@ class Prune:
 
     Attributes:
         removed: how many runs have been deleted so far.
-        _reason_by_key: why each run that the prune has come across would remain. It may include runs that were deleted
-            later.
+        _reason_by_key: why each run that the prune has come across would remain. A reason from `retention.prune`
+            replaces "started". Runs that are deleted later stay in it, and `remaining` filters them out.
     """
 
     def __init__(self, worker: Worker, before: datetime, only: Filter) -> None:
         self._worker, self._filter, self._before = worker, only, before
         actor = acting.get()
-        # An idempotency key allows one change only, and a prune is several independent commits.
+        # `reply_key` is the idempotency key of the caller's request. It allows one change only, and a prune is several
+        # independent commits.
         self._actor = actor and replace(actor, reply_key=None)
         self._reason_by_key: dict[int, KeptReason] = {}
         self.removed = 0
 
     async def run(self, *, spares_kept: bool = False, finds_started: bool = False, started: bool = False) -> None:
-        """Delete the matching runs, and then the stored responses and messages that have expired.
+        """Delete the matching runs, and then what else has expired.
+
+        That is the stored responses to requests with an idempotency key, and the messages that no run can receive any
+        more.
 
         Args:
-            spares_kept: skip the runs that have their own ``keep`` option.
-            finds_started: look for the runs that the matching runs have started, so that `remaining` reports them.
-            started: also delete those started runs, by the same rules. It needs `finds_started`.
+            spares_kept: whether to skip the runs that have their own ``keep`` option.
+            finds_started: whether to look for the started runs, so that `remaining` reports them.
+            started: whether to delete the started runs too, by the same rules. It needs `finds_started`.
         """
         worker = self._worker
         readers, writer = worker.readers, worker.writer
@@ -97,6 +108,7 @@ class Prune:
             # Delete started runs before their starters: after an interruption, they can only be found through those.
             if started:
                 keys = list(dict.fromkeys([*reversed(old_started_keys), *keys]))
+            # With the started runs, the keys may fill several batches. Each is one commit of `retention.prune`.
             for offset in range(0, len(keys), _BATCH_SIZE):
                 prune_batch = partial(
                     retention.prune, keys=keys[offset : offset + _BATCH_SIZE], before=from_datetime(self._before)
@@ -109,14 +121,16 @@ class Prune:
         await writer.execute(retention.forget_expired, force_sync=True)
         # Each call deletes one batch of messages, and returns "some", "none" or "stale".
         while (outcome := await writer.execute(message_scope.delete_old_messages, force_sync=True)) != "none":
-            # The watermark below which messages may be deleted is outdated, so compute it again.
+            # Messages are deleted up to the *watermark*, the earliest time from which a run may still receive them. It
+            # is outdated, so compute it again.
             if outcome == "stale":
                 await message_scope.renew_watermark(readers, writer, worker.clock.now())
 
     def _find_started_runs(self, reader: Reader, keys: Sequence[int]) -> list[int]:
-        """Record for the report the runs that the given runs have started, directly or indirectly.
+        """Find the runs that the given runs have started, directly or indirectly, and note each in `_reason_by_key`.
 
-        Each gets the reason "started" in `_reason_by_key`.
+        A run that is already noted there is skipped, so no run is visited twice. For the same reason, this read cannot
+        be repeated: do not pass it to the readers with `needs`, which may restart it.
 
         Returns:
             The keys of the started runs that ended early enough to be pruned, each starter before the runs that it
@@ -124,10 +138,10 @@ class Prune:
         """
         old_keys, before = list[int](), from_datetime(self._before)
         while keys:
-            started = [run for run in _started_by(reader, keys) if run.key not in self._reason_by_key]
-            keys = [run.key for run in started]
+            new_runs = [run for run in _started_by(reader, keys) if run.key not in self._reason_by_key]
+            keys = [run.key for run in new_runs]
             self._reason_by_key.update((key, "started") for key in keys)
-            old_keys += [run.key for run in started if run.ended_at is not None and run.ended_at < before]
+            old_keys += [run.key for run in new_runs if run.ended_at is not None and run.ended_at < before]
         return old_keys
 
     def remaining(self, reader: Reader) -> tuple[Remaining, ...]:
@@ -153,7 +167,8 @@ class Prune:
             for reason, where in condition_by_reason.items()
         }
         listed_ids = {run_id for _, ids in count_and_ids_by_reason.values() for run_id in ids}
-        # Add the runs that `run` came across, if they still exist and are not listed under another reason.
+        # Add the runs that `run` came across and that still exist. Leave out those whose ids are among the few that the
+        # queries above have listed.
         surviving_runs = sorted(reader.rows("ids_of_runs", (encode([*self._reason_by_key]),)))
         for reason in set(self._reason_by_key.values()):
             ids = [
@@ -178,6 +193,7 @@ def _started_by(reader: Reader, keys: Sequence[int]) -> list[_StartedRun]:
     """
     # The runs and their descendants, as rows of key, id and end time.
     family = _rows_for_each(reader, "family", keys)
+    # The seeds of the runs that name a member of the family as their starter.
     seeds = _rows_for_each(reader, "seeds_started_in", [run_id for _, run_id, _ in family])
     # Old releases only: up to 0.3.0, a run's starter is not stored, so also read the journal records of `ctx.start`. A
     # record with "existed" belongs to a start that joined an existing run.
@@ -188,6 +204,7 @@ def _started_by(reader: Reader, keys: Sequence[int]) -> list[_StartedRun]:
     seeds += _rows_for_each(
         reader, "seed_of_run", [record.get("runId", "") for record in records if "existed" not in record]
     )
+    # Each original run with its retries and forks, as rows of key, id, end time and parent.
     runs = _rows_for_each(reader, "runs_from_or_of_seed", sorted({seed for (seed,) in seeds}))
     return [_StartedRun(key, ended_at) for key, _, ended_at, parent in runs if parent is None]
 
@@ -195,4 +212,5 @@ def _started_by(reader: Reader, keys: Sequence[int]) -> list[_StartedRun]:
 def _rows_for_each(reader: Reader, query: str, arguments: Sequence[object]) -> list[tuple[Any, ...]]:
     """Execute a named query once for each argument, with the round trips batched, and return all rows."""
     reader.prefetch(query, ((argument,) for argument in arguments))
+    # `rows_for_display` differs from `rows` only in that it tolerates damaged text.
     return [row for argument in arguments for row in reader.rows_for_display(query, (argument,))]

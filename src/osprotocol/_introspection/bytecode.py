@@ -2,7 +2,7 @@
 
 An *offset* is the position of an instruction in the bytecode, as in a frame's ``f_lasti``.
 
-README.md in this folder has a row for each guess, with its safe default and what happens if it is wrong.
+This module makes no guesses itself. The other modules of the folder use it for theirs, which README.md lists.
 """
 
 from __future__ import annotations
@@ -27,14 +27,17 @@ def codes_in(code: CodeType) -> Iterator[CodeType]:
 
 
 def first_name_in(code: CodeType) -> str | None:
-    """Return the first global or attribute that some code uses: ``"step"`` for ``lambda: ctx.step(...)``."""
+    """Return the first global or attribute that some code uses; None if it uses none.
+
+    For ``lambda: ctx.step(...)`` that is ``"step"`` if ``ctx`` is a closure variable, and ``"ctx"`` if it is a global.
+    """
     return code.co_names[0] if code.co_names else None
 
 
 def has_string(code: CodeType, text: str) -> bool:
     """Return whether a string is a constant of some code, of the code in it, or in one of their tuples and sets."""
     constants: list[object] = [code]
-    # The list grows during the loop, which so reaches nested constants too.
+    # The list grows during the loop, so the loop reaches nested constants too.
     for constant in constants:
         if constant == text:
             return True

@@ -9,8 +9,9 @@ attributes in a suspended frame. Where that is impossible, its *spelling* counts
 - ``except (*ERRORS, OSError):`` is *joined*. It is resolved if possible, and otherwise counts as catching everything.
 - A bare `except`, an ``except*``, a test with a call, and a `finally` block always count as catching everything.
 
-If a guess is wrong, a stopped branch gets its step's result before its cancel, or the other way around. `cleanup.py`
-asks the questions, and README.md in this folder says which answers must stay the same for old journals.
+`cleanup.py` asks whether the code around a waiting branch would handle a cancel. That decides whether a branch that is
+being stopped first gets the result of its running step, or gets the cancel at once. A replay must decide the same way,
+so a change of the answers needs a switch that keeps the old ones for old journals, like `by_spelling` there.
 """
 
 from __future__ import annotations
@@ -25,7 +26,10 @@ from typing import Any, NamedTuple, TypeAlias
 _PLAIN_TESTS = ("LOAD_", "BUILD_TUPLE")
 """The prefixes of the instructions that make up ``errors.Timeout`` and ``(KeyError, OSError)``."""
 _JOINS = ("BUILD_LIST", "LIST_EXTEND", "LIST_APPEND", "LIST_TO_TUPLE", "CALL_INTRINSIC_1", "BINARY_OP")
-"""The further instructions that make up ``(*ERRORS, OSError)`` and ``ERRORS + (OSError,)``."""
+"""The further instructions that make up ``(*ERRORS, OSError)`` and ``ERRORS + (OSError,)``.
+
+Since Python 3.12, ``CALL_INTRINSIC_1`` takes the place of ``LIST_TO_TUPLE``.
+"""
 
 Test: TypeAlias = tuple[dis.Instruction, ...]
 """The instructions that compute the classes of one clause."""
@@ -34,7 +38,8 @@ Test: TypeAlias = tuple[dis.Instruction, ...]
 class Clauses(NamedTuple):
     """The `except` clauses of a `try` statement, or its `finally` block.
 
-    The methods take the frame in which to look up names. With None, only the spelling of a clause counts.
+    The methods take the frame in which to look up names. With None, only the spelling of a clause counts, which is how
+    the journals of releases up to 0.5.0 are replayed.
 
     Attributes:
         tests: the test of each clause that may be resolved.
@@ -50,7 +55,10 @@ class Clauses(NamedTuple):
         return self.has_other or any(_catches(test, kind, frame) for test in self.tests)
 
     def count_as_finally(self, frame: FrameType | None) -> bool:
-        """Return whether the handler may run after any exception: it `has_other`, or an unresolved joined test."""
+        """Return whether the handler may run after any exception.
+
+        That is so with `has_other`, or if a joined test cannot be resolved.
+        """
         return self.has_other or any(_is_joined(test) and _resolve(test, frame) is None for test in self.tests)
 
 

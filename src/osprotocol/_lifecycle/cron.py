@@ -73,6 +73,7 @@ def _unwrapped(term: str, field: _Field) -> str:
     first, last = _value(first_word, field), _value(last_word, field)
     if first is None or last is None or first <= last:
         return term
+    # For the weekdays ``7-2``, the first range is empty, and the second supplies Sunday as 0.
     all_values = [*range(first, field.values.stop), *range(field.values.start, last + 1)]
     values = all_values[:: int(step or 1)]
     if first_word in field.names:

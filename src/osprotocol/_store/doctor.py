@@ -37,10 +37,12 @@ def not_checked(check: str, reason: object) -> Finding:
 
 
 def check_large_values(rows: Callable[..., list[tuple[Any, ...]]]) -> Finding:
-    """Verify the digest of every large value, and return the finding. Only one part is in memory at a time.
+    """Verify the digests of the large values, and return the finding. Only one part is in memory at a time.
 
-    `rows` returns the rows of a named query, given its name and arguments.
+    The query ``next_value`` finds each value by its part 0. `rows` returns the rows of a named query, given its name
+    and arguments.
     """
+    # Both are 0 if there are no large values.
     [(count, size)] = rows("count_values")
     damaged: list[str] = []
     digest = ""  # The values are read in the order of their digests, each after the previous one.

@@ -62,14 +62,14 @@ def _infos_of(reader: Reader, schedules: Sequence[Schedule], now: int) -> list[S
     ]
 
 
-def _info(schedule: Schedule, now: int, served_workflows: Collection[str], is_blocked: bool) -> ScheduleInfo:
+def _info(schedule: Schedule, now: int, served_workflows: Collection[str], has_blocking_run: bool) -> ScheduleInfo:
     """Build the wire form of one schedule.
 
     Args:
         schedule: the stored schedule.
         now: the current instant.
         served_workflows: the workflows that live workers have selected. It is needed only if the schedule is overdue.
-        is_blocked: whether the run for which it has repeatedly skipped ticks is still unfinished.
+        has_blocking_run: whether the run for which it has repeatedly skipped ticks is still unfinished.
     """
     ticks: list[int] = []
     error = schedule.error
@@ -81,7 +81,7 @@ def _info(schedule: Schedule, now: int, served_workflows: Collection[str], is_bl
         except Exception as raised:  # noqa: BLE001 - one schedule must not hide the others
             error = describe(raised)
     problem = None if schedule.paused_at else _problem(schedule, error, overdue_at is not None, served_workflows)
-    # `_with_annex_of`, at the end, keeps the type metadata of the input.
+    # `_with_annex_of`, at the end, attaches the type metadata of the input, which `decode` drops.
     return ScheduleInfo(
         name=schedule.name,
         workflow=schedule.workflow,
@@ -97,7 +97,7 @@ def _info(schedule: Schedule, now: int, served_workflows: Collection[str], is_bl
         missed=schedule.missed,
         overdue_since=None if overdue_at is None else to_datetime(overdue_at),
         problem=problem,
-        is_blocked=problem is None and not schedule.paused_at and is_blocked,
+        is_blocked=problem is None and not schedule.paused_at and has_blocking_run,
         # A declared schedule comes from a workflow's ``schedule=``, and not from a person.
         is_declared=schedule.set_by == DECLARED,
         paused_at=None if schedule.paused_at is None else to_datetime(schedule.paused_at),
@@ -128,7 +128,7 @@ def _problem(schedule: Schedule, error: str | None, is_overdue: bool, served_wor
 
 
 def _overdue_at(schedule: Schedule, now: int) -> int | None:
-    """Return the tick for which a schedule is overdue; None if it is not overdue."""
+    """Return the tick for which a schedule is overdue; None if it is not. A paused schedule has no `next_at`."""
     return schedule.next_at if schedule.next_at is not None and schedule.next_at < now - _OVERDUE_US else None
 
 
@@ -138,7 +138,10 @@ def _repeatedly_skipped_for(schedule: Schedule) -> str | None:
 
 
 def read_skipping_since(reader: Reader) -> dict[str, int]:
-    """Return by name, for each schedule whose latest ticks were skipped, the instant of the first of those ticks."""
+    """Return by name, for each schedule whose latest ticks were skipped, the instant of the first of those ticks.
+
+    `_services/diagnostics.py` reads this for incidents.
+    """
     schedules = map(Schedule._make, reader.rows("all_schedules"))
     return {
         schedule.name: tick for schedule in schedules if (tick := _first_skipped_tick(reader, schedule)) is not None

@@ -13,7 +13,10 @@ from collections.abc import Callable
 from osprotocol._lifecycle.state import RunState
 
 UNSUSPECTED = range(1)
-"""The values of `RunState.deaths` for runs that were in no worker crash. Searches take such ranges."""
+"""The values of `RunState.deaths` for runs that were in no worker crash.
+
+`Claimer` passes one of these three ranges to a search for ready runs, which then finds only runs of that class.
+"""
 SUSPECTS = range(1, 2)
 """The same for runs that were in one crash."""
 PRIME_SUSPECTS = range(2, 2**31)
@@ -31,8 +34,8 @@ class CrashSuspects:
     merely for executing beside the cause.
 
     `Claimer` calls `slots_by_deaths` before it searches for suspects, `on_started` for each suspect that it has
-    claimed, and `on_stopped` for any run that frees its slot. *Clearing* a suspect only affects this object, and not
-    `RunState.deaths`.
+    claimed, and `on_stopped` for any run that frees its slot. It does not call `on_started` again when a lingering run
+    continues. *Clearing* a suspect only affects this object, and not `RunState.deaths`.
 
     Args:
         on_slot: called when another suspect may start.

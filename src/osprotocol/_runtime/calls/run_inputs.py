@@ -1,12 +1,19 @@
-"""Computes the digest of the input with which a workflow starts another run, and compares such inputs.
+"""Computes the fingerprint of the input with which a workflow starts another run, and compares such inputs.
 
-A replay recognizes a `ctx.run` or `ctx.start` by this digest. The digest changes if a deploy adds a field with a
-default to the input's type, although the call is the same. But unlike a step's arguments, the input is stored with the
-started run, so `is_same_input` can load it with the current types and compare the values. If that wrongly finds a
-difference, a replay stops with a mismatch, and a retry may start a second run.
+`operations/children/run_call.py` recognizes a recorded `ctx.run` or `ctx.start` in two stages:
 
-`operations/children/run_call.py` calls both functions, `child_digest` and `is_same_input`. Throughout, `data` is the
-input that the code passes now, as JSON followed by its type metadata.
+1. It compares the record with `child_digest`, which despite its name serves both calls.
+2. If they differ, it asks `is_same_input`. The digest changes if a deploy adds a field with a default to the input's
+   type, although the call is the same. But the input is stored with the started run, so it can be loaded with the
+   current types and compared. If that wrongly finds a difference, a replay stops with a mismatch, and a retry may start
+   a second run.
+
+`run_child.py` and `fan_out/set_order.py` use the digests too. Throughout, `data` is the input that the code passes now,
+as JSON followed by its type metadata.
+
+Sets matter twice. If a parameter's *type* has a set (`has_sets`), the digest is of the loaded values. If sorting the
+sets of a *value* has changed its JSON, `data` is a `ReorderedJson`: bytes that also carry the unsorted JSON, for the
+comparison with old records here and in `run_call.py`.
 """
 
 from __future__ import annotations
@@ -31,7 +38,7 @@ class StoredInput(NamedTuple):
     """The input of an existing run, as the store has it."""
 
     json: str
-    digest: str  # the run's `input_digest`, which `Parameters.load` needs to read the JSON
+    digest: str  # the run's `input_digest`, whose prefix tells `Parameters.load` the format of the JSON
 
 
 def child_digest(workflow: Workflow[..., Any], data: bytes, start_key: str | None = None) -> str:
@@ -46,7 +53,8 @@ def child_digest(workflow: Workflow[..., Any], data: bytes, start_key: str | Non
         values_digest = arguments_digest((reader.read(workflow.parameters.load(data)),), {})
         types_digest = arguments_digest((sorted(map(repr, reader.types)),), {})
     else:
-        # Cut off the JSON, which leaves the type metadata. `digest_form` drops the notes that digests do not cover.
+        # `digest_form` is the same JSON, followed by the type metadata without the notes on provenance and secrets.
+        # Cutting off the JSON leaves that metadata.
         metadata = digest_form(data)[len(without_metadata(data)) :]
         values_digest = old_child_digest(data)
         types_digest = digest(metadata)[:ARGUMENTS_LENGTH] if metadata else ""
@@ -56,7 +64,8 @@ def child_digest(workflow: Workflow[..., Any], data: bytes, start_key: str | Non
 def old_child_digest(data: bytes) -> str:
     """Return the digest of the input's JSON without type metadata.
 
-    Late 0.1 recorded only this digest. It is also the digest of the values in today's `child_digest`.
+    This is not only for old records: `child_digest` uses it for the values, unless the parameters have sets. It is
+    *old* because the last versions of release 0.1 recorded nothing else.
     """
     return arguments_digest((without_metadata(data).decode(),), {})
 
@@ -78,10 +87,12 @@ def is_same_input(recorded: Recorded, stored: StoredInput | None, workflow: Work
         portable_content = _portable_content(workflow.parameters.load(data))
         if stored is None:
             return False
+        # An input with a value such as a data frame is the same if its content is, whatever version of the library
+        # wrote it. `*stored` passes the JSON and the digest that tells its format.
         if portable_content and portable_content == _portable_content(workflow.parameters.load(*stored)):
             return True
-        # With `as_written`, 1 and 1.0 differ. With `exactly`, the type metadata must match too, which is not asked of a
-        # record from release 0.1, because that release stored none.
+        # Compare the two inputs as the current types load them. `as_written` makes 1 and 1.0 differ. `exactly` compares
+        # the type metadata too, which a record with an old digest (release 0.1) does not have.
         exactly = not recorded.has_old_digest
         return workflow.parameters.is_same(*stored, data, as_written=True, exactly=exactly)
     return False
@@ -94,7 +105,8 @@ def _portable_content(arguments: Any) -> tuple[bytes, list[str]] | None:
     """
     reader = ContentReader(is_portable=True)
     text = canonical_json(reader.read(arguments))
-    # `has_legacy_digest` says that `is_portable` has made a difference for some value.
+    # The flag is set if `is_portable` has changed how some value was read. Its name comes from release 0.2.0, which
+    # read without that option, and so gave such a value another digest.
     return (text, sorted(map(repr, reader.types))) if reader.has_legacy_digest else None
 
 
@@ -102,10 +114,12 @@ def _matches_unsorted(
     recorded: Recorded, stored: StoredInput | None, workflow: Workflow[..., Any], unsorted: bytes
 ) -> bool:
     """Old releases only: return whether a record has the input with unsorted sets, as releases up to 0.3.0 wrote it."""
+    # The three forms that a record may have, from the newest to the oldest.
     digests = (
         child_digest(workflow, unsorted),
         old_child_digest(unsorted),
         first_release.child_digest(without_metadata(unsorted)),
     )
     recorded_digest = format_fingerprint(recorded.fingerprint._replace(start_key=None))
+    # `unsorted` is plain bytes, so `is_same_input` does not come back here.
     return recorded_digest in digests or is_same_input(recorded, stored, workflow, unsorted)

@@ -8,7 +8,8 @@ type metadata says how to restore it. Stored values have these notes:
 
 `_values/serialization/` writes a scalar with `to_data` and `notes_on`. It loads one in two stages. First pydantic
 validates the JSON, and calls `convert` if the declared type is a scalar class. Then `restore_numpy` or `restore_pandas`
-applies the note to that *loaded value*.
+applies the note to that *loaded value*. A named time zone has a note of its own, which `serialization/restoration.py`
+applies afterward.
 
 A dtype's ``kind`` is one of numpy's letters: b boolean, i and u integer, f float, c complex, m timedelta, M datetime, S
 bytes and U string. Both libraries are optional, and are imported only to restore a scalar.
@@ -45,7 +46,11 @@ name_of: Callable[[type], str | None] = lru_cache(maxsize=1_024)(_name_of)
 
 
 def to_data(value: Any) -> Any:
-    """Return the JSON data of a scalar that pydantic cannot write. NaT, NA, NaN and the infinities become None."""
+    """Return the JSON data of a scalar that pydantic cannot write.
+
+    NaN, the infinities, and the NaT and NA of pandas become None. The NaT of numpy is written like other values of its
+    dtype.
+    """
     # Of the pandas scalars, only NaT and NA come here. Timestamp and Timedelta subclass Python's types, which pydantic
     # writes.
     if name_of(type(value)) != "numpy":
@@ -114,7 +119,7 @@ def restore_pandas(value: Any, note: list[Any]) -> Any:
     try:
         import pandas as pd
     except ImportError:
-        # Without nanoseconds, Python's own datetime or timedelta is equal.
+        # `details[0]` is the nanoseconds. Without any, Python's own datetime or timedelta is equal.
         if details and not details[0]:
             return value
         raise
@@ -164,6 +169,7 @@ def _convert_to_numpy(cls: type, value: Any) -> Any:
         return None
     if cls in (np.generic, np.number, np.integer, np.signedinteger, np.unsignedinteger, np.inexact, np.floating):
         scalar = np.array(value)[()]  # the class is abstract, so the note supplies the exact dtype later
+        # numpy reads a Python int as signed if it fits, so `scalar` would fail the check of its class below.
         if cls is np.unsignedinteger:
             return np.uint64(value)
         return scalar if isinstance(scalar, cls) else None

@@ -4,12 +4,13 @@ Digests, copies, excerpts and storage all use this module, so that they agree on
 The *parts* of a value are the items of a container or the fields of a record, and a *record* is an object with named
 fields, such as a dataclass.
 
-Inspecting a value never consumes or changes it. It never imports a library either, because a value can only come from a
-library that is already loaded.
+Only `set_field` and `set_attribute` change a value, and nothing consumes one. No library is imported, because a value
+can only come from a library that is already loaded.
 
-A new class only needs an entry in `_BASES_BY_KIND` or `_LIBRARY_CLASSES`, but its kind decides its digest and its
-stored form. A new kind also needs a case wherever code dispatches on kinds, above all in `identity/content.py`,
-`identity/copies.py`, `serialization/roundtrip.py`, `state/shallow_copies.py` and `tagged/data.py`.
+A new class needs an entry in `_BASES_BY_KIND` or `_LIBRARY_CLASSES`; its kind decides its digest and its stored form.
+An array of a new library also needs `library_of`, `identity/array_content.py` and `array_cells.py` to know it. A new
+kind needs a case wherever code dispatches on kinds, above all in `identity/content.py`, `identity/copies.py`,
+`serialization/roundtrip.py`, `state/shallow_copies.py` and `tagged/data.py`.
 """
 
 from __future__ import annotations

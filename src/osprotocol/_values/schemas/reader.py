@@ -161,7 +161,7 @@ def child_branches(parents: Sequence[Schema], key: object, root: Schema) -> list
         if isinstance(key, int):
             prefix_items = parent.get("prefixItems")
             # ``prefixItems`` describes the first items one by one, as for a tuple, and ``items`` describes all the
-            # rest.
+            # rest. Without ``items``, the fallback is a boolean: True allows any value, and False none.
             fallback = parent.get("items", allows_anything or "array" in types_of(parent))
             children.append(
                 prefix_items[key] if isinstance(prefix_items, list) and key < len(prefix_items) else fallback
@@ -175,7 +175,7 @@ def child_branches(parents: Sequence[Schema], key: object, root: Schema) -> list
                 "additionalProperties", allows_anything or (properties is None and "object" in types_of(parent))
             )
             children.append(properties.get(name, fallback) if isinstance(properties, Mapping) else fallback)
-    # A fallback can be a boolean schema: True allows any value, and `expand_branches` drops False.
+    # The empty schema means the same as True, and `expand_branches` drops False.
     return expand_branches([{} if child is True else child for child in children], root)
 
 
