@@ -4,8 +4,9 @@ A *watcher* (`WriteWatcher`) is a file descriptor that becomes readable when ano
 *signal*. On PostgreSQL the watcher is *exact*: every commit is signaled. On SQLite a commit may lack its signal,
 because its writer is an older release or has died, so the feed also has to poll while anyone writes.
 
-`_engine/change_router.py` owns the feed, and calls `ensure_active` when something begins to need changes. The timer
-(`_poll`) and the watcher (`_on_signal`) both lead to `_deliver`, which reads the changes with `Store.poll`.
+`_engine/change_router.py` owns the feed. It and the engine call `ensure_active` when something begins to need changes.
+The store's `change_filter` knows whether anything does (`is_interested`): a worker, a subscriber or a run's handle. The
+timer (`_poll`) and the watcher (`_on_signal`) both lead to `_deliver`, which reads the changes with `Store.poll`.
 """
 
 from __future__ import annotations
@@ -37,20 +38,22 @@ That lasts while this process keeps committing: the signals are its own, and eac
 class ChangeFeed:
     """Reads the commits of other processes for as long as anything in this process depends on them.
 
-    The feed is in one of three states, until `stop` ends it for good:
+    The feed is in one of three states, until `stop` ends it for good. It *listens* (`_is_listening`) while the
+    watcher's descriptor is registered with the event loop.
 
-    - *Inactive* (no `_poll_timer`, and not `_is_asleep`): nothing needs changes. `ensure_active` starts polling.
-    - *Polling* (`_poll_timer` is set): a timer calls `_poll`, and signals deliver commits in between. Each poll
-      chooses the next state: inactive if nothing needs changes, else asleep if the database is quiet. Without a
-      watcher, the feed never sleeps.
-    - *Asleep* (`_is_asleep`): no timer is set, so an idle process does no work, and only signals deliver commits.
-      Polling resumes when a signaled commit cannot be read, and on SQLite with the next write to the log.
+    - *Inactive* (no `_poll_timer`, and not `_is_asleep`): nothing needs changes, and the feed does not listen.
+      `ensure_active` starts polling.
+    - *Polling* (`_poll_timer` is set): a timer calls `_poll`. Signals deliver commits in between, except while
+      listening would only waste time. Each poll chooses the next state: inactive if nothing needs changes, else asleep
+      if the database is quiet. Without a watcher, the feed never sleeps.
+    - *Asleep* (`_is_asleep`): no timer is set, so an idle process does no work. Only signals deliver commits, so the
+      feed must be listening. Polling resumes when a signaled commit cannot be read, and on SQLite with the next write
+      to the write-ahead log.
 
-    Independently of that, the feed *listens* (`_is_listening`) while the watcher's descriptor is registered with the
-    event loop. A polling feed stops listening while signals would only waste time.
+    So on PostgreSQL the feed polls only until a read succeeds, and on SQLite for as long as anyone commits.
 
-    The *store's* listening is another matter. A PostgreSQL store *rests* (`is_resting`) when it has stopped following
-    its server's commits, and `_wake_store` makes it follow them again.
+    Apart from these states, a PostgreSQL store *rests* (`is_resting`) when it has stopped following its server's
+    commits. `_wake_store` makes it follow them again.
 
     Args:
         store: the store to read from.
@@ -59,8 +62,8 @@ class ChangeFeed:
         watch: the watcher; None if the system has none.
 
     Attributes:
-        release_dropped: frees the run handles that other threads have dropped, so that the store does not start
-            listening for their sake. The blocking client sets it.
+        release_dropped: frees the run handles that other threads have dropped, so that the store is not woken for their
+            sake. The blocking client sets it.
     """
 
     def __init__(
@@ -109,6 +112,7 @@ class ChangeFeed:
         """Make the store follow its server's commits, if anything is still waiting for changes."""
         self._wake_timer = None
         self.release_dropped()
+        # Unlike `is_interested`, this does not count the handles of runs that have ended.
         if self._store.change_filter.is_waiting():
             self._store.follow()
 
@@ -130,6 +134,7 @@ class ChangeFeed:
 
     def _poll(self) -> None:
         """Deliver new changes, and then go to sleep, poll again, or become inactive."""
+        # `_poll_timer` stays set meanwhile, so a call of `ensure_active` from `distribute` finds the feed active.
         could_read = self._deliver()
         self._poll_timer = None
 
@@ -151,25 +156,27 @@ class ChangeFeed:
         else:
             self._set_listening(self._irrelevant_signals < _MAX_IRRELEVANT_SIGNALS)
 
-        # It is safe to sleep if every commit is signaled, or if nobody has committed since the last poll.
+        # It is safe to sleep if every commit is signaled, or if nobody has committed since the last poll. In both cases
+        # the feed is listening: a successful read without a commit of this process has reset `_irrelevant_signals`.
         is_quiet = could_read and (self._is_exact or not has_anyone_committed)
         if not (is_quiet and self._try_to_sleep()):
             self._poll_in(self._poll_interval_s)
 
     def _try_to_sleep(self) -> bool:
         """Enter the state *asleep* if the watcher can signal every write from now on, and return whether it can."""
-        watch = self._watcher
-        # `report_writes(True)` makes any write to the log a signal, even from a writer that never signals its commit.
-        if watch is None or not watch.report_writes(True):
+        watcher = self._watcher
+        # On SQLite, `report_writes(True)` makes any write to the write-ahead log a signal, even from a writer that
+        # never signals its commit. On PostgreSQL it does nothing, and returns True.
+        if watcher is None or not watcher.report_writes(True):
             return False
-        watch.drain()
+        watcher.drain()
         self._is_asleep = True
         if self._store.is_behind():
-            self._on_signal(watch)  # a write came between the last poll and `report_writes`
+            self._on_signal(watcher)  # a write came between the last poll and `report_writes`
         return True
 
     def _deliver(self) -> bool:
-        """Distribute what other processes have committed, and return whether the changes could be read."""
+        """Distribute what other processes have committed. Return False if the writer is busy or the read has failed."""
         changes = None
         # Never poll while a batch is being committed: the batch would deliver its older states after this poll's newer
         # ones. A writer that is backing off commits soon, and then reads all these changes at once.
@@ -179,8 +186,9 @@ class ChangeFeed:
         if changes is None:
             return False
         store = self._store
-        # Ready runs or changes of watched runs show that the signals are worth reacting to. `is_served=False` keeps a
-        # run from counting merely because its workflow declares a callback.
+        # Signals are worth reacting to if they bring runs that this worker could claim (`ready_count`), or changes of
+        # runs that this process watches. Without `is_served=False`, every run would count as watched in a process that
+        # calls the callbacks which workflows declare.
         if not self._is_exact and (
             store.work_hints.ready_count or store.change_filter.filter_watched(set(changes), is_served=False)
         ):

@@ -1,15 +1,19 @@
 """Checks that replayed code makes every call that the journal has recorded.
 
-The code *claims* a record by making the same call at the record's position. Unchanged code has claimed every record by
-the time it has received all recorded outcomes, so a record that stays unclaimed means that the code has changed.
-Nothing new starts, and the run does not end, until all records are claimed.
+The code *claims* a record by making the same call at the record's position; this is unrelated to the worker's `Claim`
+of the run. Unchanged code has claimed every record by the time it has received all recorded outcomes, so a record that
+stays unclaimed means that the code has changed. Nothing new starts, and the run does not end, until all records are
+claimed.
 
 1. `Attempt.start` passes `open_records` to the `ReplayCursor`, which expects them besides the recorded outcomes.
-2. Whenever no branch waits for the next expected record, `Attempt.pump` asks `is_stuck_after_renumbering`.
+2. Whenever no branch waits for the next expected record, `Attempt._replay_next` asks `is_stuck_after_renumbering`.
 3. If the code is stuck, or ends too early, `unclaimed_difference` describes the mismatch for a person.
 
-A position such as ``3.2.4`` is the fourth operation in the second branch of the *group* at ``3``: a gather, map, race,
-saga block or `ctx.host`. Its *prefix* is ``3.2.``. Records are numbered in the order of the journal.
+A branch may also be stopped before it receives the answer to a request, as the loser of a race is.
+`record_unread_answer` marks that, so that later passes can tell it from a change of the code.
+
+A position such as ``3.2.4`` is the fourth operation in branch ``3.2`` of the *group* at ``3``: a gather, map, race,
+saga block or `ctx.host`. Here, the branch's *prefix* includes the last dot: ``3.2.``.
 """
 
 from __future__ import annotations
@@ -49,21 +53,28 @@ class _Level(NamedTuple):
 
 
 def open_records(caller: Caller) -> dict[str, Recorded]:
-    """Return the records that the code has to claim apart from receiving their outcomes, by position.
+    """Return by position the records that the code must claim, although the replay has no outcome to deliver for them.
 
     These are the operations that have begun and have no recorded outcome, with three exceptions:
 
     - Operations that the journal has left behind: the losers of races, and those that an old release skipped.
-    - Operations that a failure interrupted, if the code is unchanged. Its next attempt may take another path.
-    - Steps that were running when an earlier pass stopped, if the code is unchanged.
+    - Operations that a failure interrupted, if the *code version* is the same. The next attempt may take another path.
+    - Steps that were running when an earlier pass stopped, if the *source* is the same.
 
-    A registered undo always counts, and so do the start and the end of a saga. Otherwise a timeout could roll back a
-    block whose end the replay has yet to reach.
+    The code version is the workflow's declared ``version=``, if it has one. So an edit that keeps that version changes
+    only the source.
+
+    The start of a saga, its registered undos and its end always count too. Otherwise a timeout could roll back a block
+    whose end the replay has yet to reach.
+
+    Args:
+        caller: holds the run's history and the workflow that this pass executes.
     """
     recorded = caller.history.recorded
     unfinished = (record for record in recorded.values() if record.completed is None)
     open_by_position = {record.position: record for record in unfinished if not _may_take_other_path(caller, record)}
-    # Only a later record can leave another behind. Skip the search if the only open record is the newest.
+    # Only a later record can leave another behind. Both dicts are in the order in which the records were added, so the
+    # search is skipped if the first open record is the last of all.
     has_later_records = bool(open_by_position) and next(iter(open_by_position)) != next(reversed(recorded))
     if has_later_records:
         open_by_position = _not_left_behind(caller.history, open_by_position)
@@ -75,7 +86,7 @@ def open_records(caller: Caller) -> dict[str, Recorded]:
 
 
 def _may_take_other_path(caller: Caller, unfinished: Recorded) -> bool:
-    """Return whether a failure or a stop interrupted an operation, and the code has not changed since."""
+    """Return whether an unfinished operation falls under the second or third exception of `open_records`."""
     history = caller.history
     # `retry_event_number` is that of the event that ended the previous attempt; 0 if there was none.
     is_from_failed_attempt = unfinished.last.number <= history.retry_event_number
@@ -93,7 +104,8 @@ def _not_left_behind(history: History, unfinished: dict[str, Recorded]) -> dict[
     reached = last_operation_by_branch(operations)
     still_open = {}
     for position, record in unfinished.items():
-        # A later operation of the record's branch, or of a branch around it, has been recorded.
+        # `is_past` includes the position that it gets, hence the next one. So this asks whether a later operation of
+        # the record's branch, or of a branch around it, has been recorded.
         is_passed = is_past(reached, next_position(position)) or was_answer_skipped(history, record)
         # Changed code has recorded a group at this position, or a single operation in place of a group around it.
         is_replaced = position in groups or not operations.isdisjoint(groups_around(position))
@@ -133,10 +145,12 @@ def _is_passed(branches: Iterable[Branch], position: str) -> bool:
     levels_around = (level for branch in branches for level in _levels_of(branch) if position.startswith(level.prefix))
     innermost = max(levels_around, key=lambda level: len(level.prefix))
     # Split ``3.2.4`` under the prefix ``3.2.`` into 4 and no rest, or under the empty prefix into 3 and ``2.4``.
-    number, is_in_group, _ = position.removeprefix(innermost.prefix).partition(".")
+    number, dot_if_nested, _ = position.removeprefix(innermost.prefix).partition(".")
     if innermost.operations != int(number):
         return innermost.operations > int(number)
-    return not (is_in_group and innermost.is_inside_last)
+    # The branch's last operation is the position itself, or a group around it. Only a group whose code still runs can
+    # yet reach the position.
+    return not (dot_if_nested and innermost.is_inside_last)
 
 
 def _levels_of(branch: Branch) -> Iterator[_Level]:
@@ -149,8 +163,11 @@ def _levels_of(branch: Branch) -> Iterator[_Level]:
 def record_unread_answer(journal: Journal, position: str, stop: Callable[[Difference], None]) -> None:
     """Record that a branch was stopped before it received the answer to the request at a position.
 
-    If an earlier pass did receive that answer and continued, changed code has given the race another winner. `stop` is
-    then called with the difference, unless the code is the same or the record is from a release up to 0.2.0.
+    - If no earlier pass has continued after the request, an `UnreadAnswer` marker is written.
+    - If one has, it received the answer, and changed code has given the race another winner. `stop` is called with the
+      difference.
+    - But nothing happens in that case if the code version is the same, or the record is from a release up to 0.2.0
+      (`FIRST_FORMAT`).
 
     Raises:
         Unwind: `stop` was called.

@@ -7,11 +7,15 @@ in `History.order`.
 After a failure, the code may take another path, so a retry *sets aside* the failed operations and those that came after
 them: their records lose their positions, and are matched by call instead. `retry_plan.py` chooses one of three fates:
 
-- A *forgotten* operation is executed again. A step's record moves to `undone`, so that it keeps its idempotency key.
+- A *forgotten* operation loses its outcome, and is executed again. A step's record moves to `undone`, so that it keeps
+  its idempotency key. A child's record moves to `reusable`, so that the new child run can continue the old one.
 - An *offered* record moves to `reusable`, and its outcome goes to the call that repeats it.
 - A saga that has rolled back is *discarded*: its records are dropped, and it begins again with new idempotency keys.
+  For that its body, which is a branch, gets a higher *branch number*: ``3.2`` instead of ``3.1``.
 
-`undone` and `reusable` are the *pools*, and a *key* is always an idempotency key here.
+`undone` and `reusable` are the *pools*, and their records are *leftovers*. `undone` means "still to be done", and has
+nothing to do with the *undos* of a saga. A *key* is always an idempotency key here. It derives from the step's
+position, unless the step has its own in `Recorded.key`.
 
 A *late result* is one that a step returned after the run had stopped waiting for it, for example after a timeout. An
 at-most-once step is *in doubt* if it has started and its outcome is unknown, so that a person has to decide.
@@ -56,14 +60,15 @@ _MARKERS_KEPT_AFTER_DISCARD = DiscardedSaga, OfferedSaga, UndoneCall
 
 
 class History:
-    """The contents of one chapter's journal. Operations that the current pass records are not added.
+    """The contents of one chapter's journal. The running pass does not add its own operations to `recorded`.
 
     The sections of the class have different callers:
 
     - The running pass asks the *queries*, and consumes *what is used once*.
-    - `reader.py` adds the *new facts* from the journal. The pass adds a few as they happen, such as markers.
-    - The methods under *positions* move records. `reader.py` repeats such a move whenever it reads its event, so a
-      change to one also changes how existing journals are read.
+    - `reader.py` adds the *new facts* from the journal, and assigns simple attributes directly. The pass adds a few
+      facts as they happen, such as markers.
+    - The methods under *positions* move records, for the pass and for `_engine/runs/`. `reader.py` repeats these moves,
+      except `admit_interrupted`, when it reads their events. So a change also affects how existing journals are read.
     - The last section is for `_engine/runs/kept_records.py`, which reduces an ended run's history to what a retry or
       fork gets.
 
@@ -78,9 +83,9 @@ class History:
         retry_event_number: the number of the event that ended the previous attempt; 0 if there was none.
         reusable: the records that have lost their position, and are reused if the code makes the same call.
         undone: the steps that were executed but have no outcome that counts. The same call executes such a step again,
-            with the same idempotency key. This is unrelated to the undos of a saga.
-        displaced: the first step that was called at a position that another operation may have now, by position. A
-            different step there must get a different idempotency key.
+            with the same idempotency key.
+        displaced: for each position that a step has lost, the first such step. It has used the key that derives from
+            the position, so a different step there must get another key.
         late: the late results, as records of completed steps, by position. A retry may reuse them.
         finished_cleanups: for a new run, the calls that may have undone work that the run keeps.
         earlier_patches: the names of the patches that earlier attempts took.
@@ -90,21 +95,21 @@ class History:
         markers: the facts that the runtime itself has stored at positions.
         identical_calls: what distinguishes the identical calls in a `ctx.host`.
         published: the newest record of each state that the run has published, by name.
-        call_answers: the event that answered each call to the run, by the number of the call's message.
+        call_answers: the event with the code's reply to each message that expects one, by the message's number.
 
     What has happened to the run:
         input: the JSON with which the chapter began; None once `take_input` has returned it.
         chapter: the number of the chapter, counted from 1.
         answered: the event that closed the newest request at a position, or reported the end of the child run there, by
             position. The code may not have received that outcome yet.
-        discarded_results: the steps that returned after they had seen their stop signal.
+        discarded_results: the steps that returned after they had seen their stop signal; unrelated to sagas.
         answered_holds: the ids of the answered attention requests that were about the whole run.
         held_children: the events which say that the cleanup of a child run needs attention.
         abandoned_threads: the event of each abandoned thread that undos may have to wait for, by the thread's id.
         queued_steps: the positions of the steps that have waited for a limit; None if there are none.
         mismatched_codes: the code versions that did not match the journal at the run's current point.
         interruption_event_number: the number of the newest event with which a cancel or the run's timeout reached this
-            attempt; 0 if neither has.
+            attempt; 0 if neither has. It is unrelated to the `interrupted` steps.
         was_idle: whether the code had seen all outcomes when the run was last parked, and none has been added since.
         has_old_claim: whether a release up to 0.2.0 has executed this chapter.
         accepts: the differences between the code and the journal that people have accepted.
@@ -134,7 +139,10 @@ class History:
     cancel = DeliveredCancel()
     timer_shifts = TimerShifts()
     _reached: dict[str, int] | None = None
-    """The cached result of `last_operation_by_branch` for `recorded`, which `has_passed` computes on its first call."""
+    """The cached result of `last_operation_by_branch` for `recorded`, which `has_passed` computes on its first call.
+
+    No method resets it, so `has_passed` is only for the running pass, which begins after the journal has been read.
+    """
 
     def __init__(self) -> None:
         self.recorded: dict[str, Recorded] = {}
@@ -247,8 +255,8 @@ class History:
             self.patches[position, name] = None
             return
         self.markers.add(position, name, value)
-        # `OldCode` says that `ctx.patched` stays False at this position, so from there on the run executes the same
-        # code as the crashed worker did.
+        # The marker `OldCode` says that `ctx.patched` stays False at this position. So from there on the run executes
+        # the same code as the crashed worker did, which `Crash.patched_positions` remembers.
         if self.crashes and isinstance(parse_marker(name), OldCode):
             for crash in self.crashes:
                 crash.patched_positions.add(position)
@@ -262,10 +270,10 @@ class History:
         self.published[name] = record
 
     def note_outcome(self, position: str | None) -> None:
-        """Drop the crashes that the outcome at `position` makes irrelevant, which are those that preceded it.
+        """Drop the earlier `crashes`, because the code has got further since and recorded an outcome at `position`.
 
-        A crash stays if the wait at `position` had ended before the crash. The crashed code may then have seen this
-        outcome, and begun further steps.
+        A crash stays if `position` is a sleep, request or child run that had ended before the crash
+        (`Crash.ended_waits`). The crashed code may then have seen this outcome too, and begun further steps.
         """
         self.crashes = tuple(crash for crash in self.crashes if position in crash.ended_waits)
 
@@ -302,7 +310,7 @@ class History:
         """Add interrupted steps to `recorded`, so that the calls at their positions are compared with them.
 
         This keeps changed code from giving the idempotency key of an interrupted step to another step. A step is left
-        out if nothing depends on the comparison, or if too little was recorded for it.
+        out if nothing depends on the comparison (unedited code in a `ctx.host`), or if too little was recorded for it.
 
         Args:
             is_unedited: returns whether the code that is about to run is the code that began a step.
@@ -325,7 +333,7 @@ class History:
         self.crashes = ()
 
     def replace(self, position: str) -> None:
-        """Prepare for another operation to take `position`. The old record stays in `recorded`.
+        """Prepare for another operation to replace the record at `position`. This does not change `recorded` itself.
 
         A step that was there is added to `undone`, so that it keeps its idempotency key if the code calls it elsewhere.
         """
@@ -341,7 +349,7 @@ class History:
             self.displaced.setdefault(position, record)
 
     def set_aside(self, forgotten: Sequence[str], offered: Sequence[str] | None) -> None:
-        """Remove operations from their positions, as a `RetryPlan` specifies.
+        """Remove operations from their positions. The lists come from a `RetryPlan`, or from `reapproval.py`.
 
         Args:
             forgotten: the positions of the operations that are executed again. For a saga, all its records are dropped.
@@ -387,8 +395,10 @@ class History:
         self._drop_leftovers_undone_by({undo for undos in undos_by_saga.values() for undo in undos})
         for position, step in self.interrupted.items():
             if step.key is not None and is_inside(position):
-                # The interrupted step had taken the key of an earlier try, so that try must not pass it on again.
+                # The interrupted step had taken the key of an earlier try. Remove that try from the pool (the result is
+                # not needed), so that it does not pass the key on again.
                 self.undone.take(position, "step", step.name, step.digest)
+        # These tables give a call its outcome or its record. A new table of that kind belongs here too.
         for by_position in (self.recorded, self.interrupted, self.late, self.answered):
             for position in list(filter(is_inside, by_position)):
                 del by_position[position]
@@ -399,16 +409,20 @@ class History:
         old_markers = self.markers
         self.markers = MarkerIndex()
         for (position, name), value in old_markers.stored.items():
+            # `is_inside` limits this to the sagas that are discarded now, and `is_discarded` to their discarded bodies.
             is_in_discarded_branch = is_inside(position) and old_markers.is_discarded(position)
             if not is_in_discarded_branch or isinstance(parse_marker(name), _MARKERS_KEPT_AFTER_DISCARD):
                 self.markers.add(position, name, value)
 
     def _drop_leftovers_undone_by(self, undos: Set[str]) -> None:
-        """Drop the reusable and undone records of each offered saga whose work one of the `undos` has undone.
+        """Drop from both pools the records of each offered saga whose work a later rollback has reversed.
 
-        An earlier retry may have offered a completed saga for reuse. If that saga began again, at any position, and
-        then rolled back, the records that it had not reused yet are void too. It is recognized by its undos, which are
-        given in the form of `undos_by_block`.
+        For example, a retry offers a completed saga for reuse. The next attempt begins that saga again, at any
+        position, reuses half of its records, and rolls it back. The other half is then void too.
+
+        Args:
+            undos: the undos of the discarded sagas, as the strings with which `undos_by_block` identifies them. An
+                offered saga is recognized by having one of the same undos.
         """
         body_prefixes = tuple(
             saga_records.body_prefix(position, marker.branch)
@@ -417,16 +431,17 @@ class History:
             if not undos.isdisjoint(decode(self.markers.value_of(position, marker)))
         )
         for pool in (self.reusable, self.undone):
+            # A pool iterates over a copy, so removing is safe.
             for record in pool:
                 if record.position.startswith(body_prefixes):
                     pool.remove(record)
 
     def _offer_sagas(self, blocks: dict[str, SagaBlock], offered: Set[str]) -> None:
         """Store an `OfferedSaga` marker, with the saga's undos, for each completed saga whose end is `offered`."""
-        reopened = [
+        offered_sagas = [
             position for position, block in blocks.items() if block.completed and block.completed.position in offered
         ]
-        for position, undos in undos_by_block(self.recorded, reopened).items():
+        for position, undos in undos_by_block(self.recorded, offered_sagas).items():
             self.note_patch(position, OfferedSaga(blocks[position].branch).name, encode(sorted(undos)))
 
     def _forget(self, position: str, *, keeps_answer: bool) -> None:
@@ -455,6 +470,7 @@ class History:
             return
         if record.kind == saga_records.SAGA:
             return  # The code writes a saga's own records again.
+        # This is an at-most-once step that was stopped while it executed, because its caller no longer waited.
         if record.was_withdrawn_in_doubt:
             record.completed = None  # Without an outcome the step is in doubt, so a person is asked.
         self.reusable.add(record)
@@ -462,10 +478,10 @@ class History:
     # ---------------------------------------- preparing what a new run inherits
 
     def put_in_doubt(self, steps: Iterable[Recorded]) -> None:
-        """Put forgotten at-most-once steps that were cut off in doubt, so that a person decides about them.
+        """Make a person decide about forgotten at-most-once steps that were stopped while they executed.
 
-        Each step moves from `undone` to `reusable`, unless a late result shows that it has completed. Call this after
-        `set_aside`, with the plan's `RetryPlan.cut_off`.
+        Each step loses its failure, which leaves it in doubt, and moves from `undone` to `reusable`. A step is skipped
+        if a late result shows that it has completed. Call this after `set_aside`, with `RetryPlan.cut_off`.
         """
         for step in steps:
             late = self.reusable.find_same_call(step)
@@ -490,11 +506,13 @@ class History:
         for position, record in list(self.recorded.items()):
             if record.completed is not None or record.is_in_doubt or position in rollback_positions:
                 continue
-            # A step must keep a key of its own, because a try that timed out may have had its effect.
+            # A try that timed out may have had its effect, so a step must keep its key. A key that derives from the
+            # position needs no record, but any other key is kept in `undone`.
             has_own_key = record.key is not None
             if record.kind == "child" or has_own_key:
                 self.set_aside(forgotten=[position], offered=[])
             else:
+                # `order` lists only outcomes, so it does not have this position.
                 del self.recorded[position]
 
     def drop_unfinished(self) -> None:
@@ -508,10 +526,10 @@ class History:
         self.forget_interruptions()
 
     def _freeze_rollbacks(self) -> set[str]:
-        """Drop the unfinished work of the sagas that have rolled back, and return the positions to keep as they are.
+        """Drop the unfinished work of rolled-back sagas, and return the positions of the records of their rollbacks.
 
-        The result has the positions of all records in rollbacks, or is empty if no saga has rolled back. Such a saga is
-        only replayed, and no later call may continue work that it has undone.
+        The caller must keep those records even if they have no outcome. The result is empty if no saga has rolled back.
+        Such a saga is only replayed, and no later call may continue work that it has reversed.
         """
         blocks = self.saga_blocks()
         rolled_back_blocks = outermost_rolled_back(blocks)
