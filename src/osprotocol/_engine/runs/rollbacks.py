@@ -229,7 +229,7 @@ def avoid_undone_branches(transaction: Transaction, kept: History, other: RunSta
     The code may pass a random value to a service as an idempotency key. With the same value, the service would treat
     the call as done, although it was undone. Random values derive from the run's seed and from the branch that asks for
     them, and the body of a saga is a numbered branch. So if `other` has rolled back the saga at ``3`` with the body
-    ``3.1``, a `DiscardedSaga` marker makes the new run use ``3.2``.
+    ``3.1``, a `DiscardedSaga` marker makes the new run use ``3.3`` (the rollback was ``3.2``).
 
     Args:
         transaction: reads the journal of `other`. Nothing is written here.

@@ -11,7 +11,8 @@ them: their records lose their positions, and are matched by call instead. `retr
   its idempotency key. A child's record moves to `reusable`, so that the new child run can continue the old one.
 - An *offered* record moves to `reusable`, and its outcome goes to the call that repeats it.
 - A saga that has rolled back is *discarded*: its records are dropped, and it begins again with new idempotency keys.
-  For that its body, which is a branch, gets a higher *branch number*: ``3.2`` instead of ``3.1``.
+  For that its body, which is a branch, gets a higher *branch number*: ``3.3`` after ``3.1``, whose rollback
+  was ``3.2``.
 
 `undone` and `reusable` are the *pools*, and their records are *leftovers*. `undone` means "still to be done", and has
 nothing to do with the *undos* of a saga. A *key* is always an idempotency key here. It derives from the step's
@@ -95,7 +96,7 @@ class History:
         markers: the facts that the runtime itself has stored at positions.
         identical_calls: what distinguishes the identical calls in a `ctx.host`.
         published: the newest record of each state that the run has published, by name.
-        call_answers: the event with the code's reply to each message that expects one, by the message's number.
+        call_answers: the event with the code's answer to each call from outside the run, by the number of its message.
 
     What has happened to the run:
         input: the JSON with which the chapter began; None once `take_input` has returned it.
