@@ -40,7 +40,7 @@ async def test_a_worker_hears_others_after_errors_and_foreign_notifications(
 async def test_the_watch_for_a_failover_survives_errors(faults: Faults, monkeypatch) -> None:
     monkeypatch.setattr(failover, "_CHECK_EVERY_S", 0.001)
     watch = failover.Failover(faults.fail, lambda _: False, lambda _: None)
-    watch._connections = [type("Hanging", (), {"asked_at": -1e9})()]
+    watch._connections = [type("Hanging", (), {"waiting_since": -1e9})()]
     await until(lambda: faults.raised > 2)
     watch.close()
     assert faults.logged == 1
