@@ -140,8 +140,8 @@ BUGS = (
         _ENDING,
         '    if transition.state.cancel == "cancelling":\n        end_cancelled(transition)\n    else:',
         '    if transition.state.cancel == "never":\n        end_cancelled(transition)\n    else:',
-        Cases("histories", 100),
-        r"no order of these calls explains the answers",
+        Node("tests/lifecycle/test_running.py::test_code_that_swallows_the_cancel_and_returns_ends_cancelled"),
+        r"RunStatus.COMPLETED.* is .*RunStatus.CANCELLED",
     ),
     Bug(
         "a cancel overwrites the result",

@@ -145,8 +145,8 @@ BUGS = (
         "        failure for failure in branch_failures if failure not in causes and outermost(failure) in groups\n"
         "    ]",
         "sibling_failures = list[str]()",
-        Node(_SENTENCE.format("every_failed_branch_is_executed_again", "lingering")),
-        r"2 failed",
+        Node("tests/lifecycle/test_parts.py::test_a_new_attempt_executes_again_what_failed_together"),
+        r"assert .*'2\.3\.1'",
     ),
     Bug(
         "other code than the journal's is not noticed",
