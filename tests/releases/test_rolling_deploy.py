@@ -20,6 +20,7 @@ from osprotocol._lifecycle.formats import FIRST_FORMAT, NEWEST_FORMAT, SAFE_RECO
 from tests.patience import PATIENCE_S
 from tests.postgres.harness import new_schema
 from tests.processes.waiting import until as eventually
+from tests.processes.waiting import until_it
 from tests.releases import catalog, databases
 from tests.releases.programs.scenario import asked, until
 from tests.releases.rolling import flows
@@ -148,11 +149,17 @@ async def test_it_continues_a_run_that_uses_nothing_new(old):
 @OF_ANY_FORMAT
 async def test_the_console_lists_it_with_its_code_and_without_a_capacity(old):
     async with only_old(old) as client:
-        await (await flows.plain.start(False)).result  # by now it has published its workflows
-        details_by_worker = await client._engine.readers.read(read_worker_details)
+        await (await flows.plain.start(False)).result
         (worker,) = [worker for worker in await client.workers() if worker.status == "alive"]
-    details = details_by_worker[worker.id]
-    assert (details.capacity, flows.plain.name in details.definition_by_workflow) == (None, True)
+
+        async def read_details():
+            return (await client._engine.readers.read(read_worker_details))[worker.id]
+
+        async def has_published():  # a worker may execute a new workflow before it publishes that
+            return flows.plain.name in (await read_details()).definition_by_workflow
+
+        await until_it(has_published)
+        assert (await read_details()).capacity is None
 
 
 @OF_ANY_FORMAT
