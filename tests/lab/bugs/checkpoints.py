@@ -14,7 +14,7 @@ BUGS = (
         "_runtime/replay/undone_checkpoints.py",
         "            if _follows(other, call):\n",
         "            if False:\n",
-        _CROSSINGS,
+        Cases("simulation", 1, 724),
         r"and its table lacks",
     ),
     Bug(
@@ -86,7 +86,7 @@ BUGS = (
         "_runtime/operations/steps/timeouts.py",
         "            self._count_from(step.active_at)",
         "            pass",
-        _CROSSINGS,
+        Cases("simulation", 1, 749),
         r"has hung beyond its idle timeout",
     ),
     Bug(

@@ -156,8 +156,8 @@ BUGS = (
         '                connection.execute("COMMIT")\n'
         "                connection.execute(MIGRATIONS[number])\n"
         '                connection.execute("BEGIN IMMEDIATE")\n',
-        Cases("migrations", 10),
-        r"neither of version 1 nor of today's|could work",
+        Cases("migrations", 8, 2),  # the kills; what processes that start at once make of it is a race
+        r"neither of version 1 nor of today's",
     ),
     Bug(
         "a newer file is opened",
