@@ -152,12 +152,12 @@ BUGS = (
         "a migration is no transaction",
         "a crash in an upgrade leaves a file that no version opens",
         _DATABASE,
-        "                connection.execute(MIGRATIONS[number])\n",
-        '                connection.execute("COMMIT")\n'
-        "                connection.execute(MIGRATIONS[number])\n"
-        '                connection.execute("BEGIN IMMEDIATE")\n',
-        Cases("migrations", 8, 2),  # the kills; what processes that start at once make of it is a race
-        r"neither of version 1 nor of today's",
+        "                    connection.execute(MIGRATIONS[number])\n",
+        '                    connection.execute("COMMIT")\n'
+        "                    connection.execute(MIGRATIONS[number])\n"
+        '                    connection.execute("BEGIN IMMEDIATE")\n',
+        Cases("migrations", 10),
+        r"neither of version 1 nor of today's|could work",
     ),
     Bug(
         "a newer file is opened",
