@@ -339,8 +339,9 @@ def with_escalation_approvers(request: RequestState) -> RequestState:
 
 def required_approvals_of(request: RequestState) -> int:
     """Return how many approvals are needed. With four eyes, an edited payload needs a second person."""
-    is_edited = request.kind == "approval" and request.answer is not None  # An approval's `answer` is its edit.
-    if request.required > 1 or not is_edited:
+    if request.answer is None or request.kind != "approval":  # Nothing was edited: an approval's `answer` is its edit.
+        return request.required
+    if request.required > 1:
         return request.required
     # Old releases only: the editor could approve alone, and such a request keeps its count.
     was_approved_alone = request.status == "approved" and len(decode(request.responses)) == 1
