@@ -106,7 +106,7 @@ def test_a_start_opens_nothing_and_takes_few_calls() -> None:
     finally:
         sys.setprofile(None)
         shared.engine.writer.thread.call_and_wait(lambda: sys.setprofile(None))
-    assert "Store.commit" in names
+    assert "SqliteStore.commit" in names
     assert "EmbeddedEngine.__init__" not in names
     assert counts[5] <= 250
 
