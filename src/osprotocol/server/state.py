@@ -51,10 +51,10 @@ class ScopedState(AppState):
         self._request = request
 
     @property
-    def who(self) -> Principal:
+    def principal(self) -> Principal:
         """The caller. Available once the route's permission has been checked."""
-        who: Principal = self._request.state.principal
-        return who
+        principal: Principal = self._request.state.principal
+        return principal
 
     @property
     def address(self) -> str:
@@ -69,7 +69,7 @@ class ScopedState(AppState):
     @property
     def scoped(self) -> ScopedEngine:
         """The same, for what only the server's engine has."""
-        return ScopedEngine(self.unscoped.engine, self.who)
+        return ScopedEngine(self.unscoped.engine, self.principal)
 
     @property
     def client(self) -> Client:  # type: ignore[override]
@@ -89,5 +89,5 @@ async def _scoped_state(request: Request) -> ScopedState:
     return ScopedState(request)
 
 
-Here = Annotated[ScopedState, Depends(_scoped_state)]
+RequestState = Annotated[ScopedState, Depends(_scoped_state)]
 """The parameter type with which a route receives the server's state."""

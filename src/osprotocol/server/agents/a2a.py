@@ -30,7 +30,7 @@ from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.http.middleware import BODY_BYTES
 from osprotocol.server.http.responses import JSON
 from osprotocol.server.routes.workflows import find_workflow
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 
 router = APIRouter(include_in_schema=False)
 Reader = Annotated[Principal, allow(Permission.READ)]
@@ -92,16 +92,16 @@ def _error_of(error: Exception) -> A2AError:
 
 
 @router.get("/.well-known/agent-card.json")
-async def get_card(here: Here, who: Reader) -> Response:
+async def get_card(state: RequestState, principal: Reader) -> Response:
     """The card of an agent that has every workflow as a skill."""
-    return _card(card_of(here.client.workflows(), "osprotocol", f"{here.address}/a2a"))
+    return _card(card_of(state.client.workflows(), "osprotocol", f"{state.address}/a2a"))
 
 
 @router.get("/a2a/{workflow}/.well-known/agent-card.json")
-async def get_card_of_workflow(workflow: str, here: Here, who: Reader) -> Response:
+async def get_card_of_workflow(workflow: str, state: RequestState, principal: Reader) -> Response:
     """The card of an agent that does one thing, so that a text is all that it needs."""
-    info = find_workflow(here, workflow)
-    return _card(card_of([info], info.name, f"{here.address}/a2a/{workflow}"))
+    info = find_workflow(state, workflow)
+    return _card(card_of([info], info.name, f"{state.address}/a2a/{workflow}"))
 
 
 def _card(card: dict[str, Any]) -> Response:
@@ -111,18 +111,18 @@ def _card(card: dict[str, Any]) -> Response:
 
 
 @router.post("/a2a")
-async def answer_agent(request: Request, here: Here, who: Reader) -> Response:
+async def answer_agent(request: Request, state: RequestState, principal: Reader) -> Response:
     """Answer another agent. Each method asks for its own permission."""
-    return await _answer(request, here, None)
+    return await _answer(request, state, None)
 
 
 @router.post("/a2a/{workflow}")
-async def answer_agent_of_workflow(workflow: str, request: Request, here: Here, who: Reader) -> Response:
+async def answer_agent_of_workflow(workflow: str, request: Request, state: RequestState, principal: Reader) -> Response:
     """As `answer_agent`, for the tasks of one workflow."""
-    return await _answer(request, here, find_workflow(here, workflow).name)
+    return await _answer(request, state, find_workflow(state, workflow).name)
 
 
-async def _answer(request: Request, here: ScopedState, workflow: str | None) -> Response:
+async def _answer(request: Request, state: ScopedState, workflow: str | None) -> Response:
     call: dict[str, Any] = {}
     try:
         try:
@@ -137,13 +137,13 @@ async def _answer(request: Request, here: ScopedState, workflow: str | None) -> 
         params = call.get("params") or {}
         if not isinstance(params, dict):
             raise A2AError(_INVALID, "params must be an object")
-        methods = _Methods(ServerGateway(here, "a2a"), workflow)
+        methods = _Methods(ServerGateway(state, "a2a"), workflow)
         if call["method"] in ("SendStreamingMessage", "SubscribeToTask"):
             is_new = call["method"] == "SendStreamingMessage"
             update = await (methods.take_message(params) if is_new else methods.find_unfinished(params))
-            subscription = await here.hub.subscribe(here.who, update.run_id)
-            return TaskStream(request, here, methods.gateway, subscription, call.get("id"), to_question=is_new)
-        return KeptAlive(partial(_result, methods, call, params), here.hub.pace)
+            subscription = await state.hub.subscribe(state.principal, update.run_id)
+            return TaskStream(request, state, methods.gateway, subscription, call.get("id"), to_question=is_new)
+        return KeptAlive(partial(_result, methods, call, params), state.hub.pace)
     except _TOLD as error:
         return Response(_reply(call, error=_error_of(error).shown()), media_type=JSON)
 

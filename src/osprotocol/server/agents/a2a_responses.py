@@ -110,7 +110,7 @@ class TaskStream(StreamingResponse):
     def __init__(
         self,
         request: Request,
-        here: ScopedState,
+        state: ScopedState,
         gateway: ServerGateway,
         subscription: Subscription,
         call_id: Any,
@@ -118,7 +118,7 @@ class TaskStream(StreamingResponse):
         to_question: bool,
     ) -> None:
         self._request = request
-        self._here = here
+        self._state = state
         self._gateway = gateway
         self._subscription = subscription
         self._run_id = subscription.run_id or ""
@@ -137,13 +137,13 @@ class TaskStream(StreamingResponse):
         try:
             await super().__call__(scope, receive, send)
         finally:
-            self._here.hub.unsubscribe(self._subscription)
+            self._state.hub.unsubscribe(self._subscription)
             await cancel_all(*readers)
 
     async def _read_events(self) -> None:
         self._subscription.go_live()
         while not self._subscription.finished.is_set():
-            await self._subscription.next(self._here.hub.pace.heartbeat_s)
+            await self._subscription.next(self._state.hub.pace.heartbeat_s)
             self._news.set()
 
     async def _read_parts(self) -> None:
@@ -154,13 +154,13 @@ class TaskStream(StreamingResponse):
         except RunNotFoundError:
             self._subscription.finish()  # it was deleted
         except Exception as error:  # noqa: BLE001 - nobody awaits this task
-            self._here.hub.errors.report("cannot stream what steps send", error)
+            self._state.hub.errors.report("cannot stream what steps send", error)
             self._subscription.finish()  # the client subscribes again
         await self._parts.put(None)
 
     async def _frames(self) -> AsyncIterator[bytes]:
         """Server-sent events, each a JSON-RPC response, and heartbeats whenever there was none for a while."""
-        pace = self._here.hub.pace
+        pace = self._state.hub.pace
         before: Any = None
         sent_at = monotonic_s()
         while not self._subscription.finished.is_set():
@@ -192,7 +192,7 @@ class TaskStream(StreamingResponse):
             with suppress(TimeoutError):
                 async with asyncio.timeout(sent_at + silence_s(pace) - monotonic_s()):
                     await self._news.wait()
-            if await authenticator_of(self._request).current_principal(self._request) != self._here.who:
+            if await authenticator_of(self._request).current_principal(self._request) != self._state.principal:
                 return
 
     async def _sent_parts(self, *, is_last: bool, is_final: bool) -> AsyncIterator[Part]:

@@ -137,53 +137,53 @@ class ServerGateway(Gateway):
     """The gateway for one request to a server: permission checks, person and audit log are those of the HTTP API.
 
     Args:
-        here: the server, scoped to the caller.
+        state: the server, scoped to the caller.
         channel: the channel that votes come through.
     """
 
-    def __init__(self, here: ScopedState, channel: Channel) -> None:
-        super().__init__(here.client, channel, here.address)
-        self._here = here
-        self._who = here.who
+    def __init__(self, state: ScopedState, channel: Channel) -> None:
+        super().__init__(state.client, channel, state.address)
+        self._state = state
+        self._principal = state.principal
 
     @property
     def person(self) -> str:
         """The name of the authenticated person."""
-        return self._who.name
+        return self._principal.name
 
     def may(self, permission: Permission) -> bool:
         """Return whether a role of this person grants a permission."""
-        return self._who.may(permission)
+        return self._principal.may(permission)
 
     async def can_answer(self, request: Request) -> bool:
         """Return whether this person can answer, by the same rules as in the console."""
-        return not await denial_text(self._here, request)
+        return not await denial_text(self._state, request)
 
     async def _start(self, workflow: Workflow[..., Any], data: bytes, options: RunOptions | None) -> Update:
-        self._who.check(Permission.START)
-        with acting_as(self._who):
+        self._principal.check(Permission.START)
+        with acting_as(self._principal):
             return await self.engine.start(workflow, data, options)
 
     async def vote(
         self, request: Request, approved: bool, reason: str | None, seen: str | None = None, value: Any = None
     ) -> None:
         """Vote as the HTTP API does."""
-        self._who.check(Permission.ANSWER)
+        self._principal.check(Permission.ANSWER)
         body = ApproveBody(reason=reason, seen=seen, channel=self.channel, value=value if approved else None)
-        with acting_as(self._who):
-            await vote(self._here, request, approved, body)
+        with acting_as(self._principal):
+            await vote(self._state, request, approved, body)
 
     async def respond(self, request: Request, value: Any) -> None:
         """Answer as the HTTP API does."""
-        self._who.check(permission_to_answer(request.kind))
-        with acting_as(self._who):
-            await respond(self._here, request, RespondBody(value=value, seen=request.seen))
+        self._principal.check(permission_to_answer(request.kind))
+        with acting_as(self._principal):
+            await respond(self._state, request, RespondBody(value=value, seen=request.seen))
 
     async def cancel(self, run_id: str, reason: str | None) -> None:
         """Cancel a run as the HTTP API does."""
-        self._who.check(Permission.STEER)
+        self._principal.check(Permission.STEER)
         execution = await self._client.get(run_id)
-        with acting_as(self._who):
+        with acting_as(self._principal):
             await execution.cancel(reason, by=self.person)
 
 

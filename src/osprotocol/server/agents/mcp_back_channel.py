@@ -77,12 +77,12 @@ class BackChannels:
             return
         await self._app(scope, receive_again, send)
 
-    async def _take(self, here: ScopedState, modes: Collection[str], question: str, response: Any) -> None:
-        waiting = self._answers.get((here.who.name, question))
+    async def _take(self, state: ScopedState, modes: Collection[str], question: str, response: Any) -> None:
+        waiting = self._answers.get((state.principal.name, question))
         if waiting is not None and not waiting.done():
             waiting.set_result(response)
         elif len(named := question.split(" ", 2)) == 3:
-            await self._take_late_answer(here, modes, named[2], named[1], response)
+            await self._take_late_answer(state, modes, named[2], named[1], response)
 
 
 class BackChannel:
@@ -115,20 +115,20 @@ class BackChannel:
         Raises:
             NotSignedInError: the person's rights have changed meanwhile.
         """
-        here = ScopedState(self._request)
+        state = ScopedState(self._request)
         if self._is_over:
             return _DISMISSED
         try:
-            subscription = await here.hub.subscribe(here.who, run_id)
+            subscription = await state.hub.subscribe(state.principal, run_id)
         except TooManyRequestsError:
             return _DISMISSED  # the result of the call says how to answer
         question = f"{Ids().secret()} {key} {run_id}"
-        answer = self._answers[here.who.name, question] = asyncio.get_running_loop().create_future()
+        answer = self._answers[state.principal.name, question] = asyncio.get_running_loop().create_future()
         watchers: list[asyncio.Task[None]] = []
         try:
             named = {**params, "elicitationId": key} if params["mode"] == "url" else params
             await self._send_event(id=question, method="elicitation/create", params=named)
-            watchers += map(start_task, (self._while_asked(here, subscription, is_asked), self._until_gone()))
+            watchers += map(start_task, (self._while_asked(state, subscription, is_asked), self._until_gone()))
             await asyncio.wait((answer, *watchers), timeout=_ANSWER_S, return_when=asyncio.FIRST_COMPLETED)
             if answer.done():
                 return answer.result()
@@ -137,17 +137,17 @@ class BackChannel:
             await self._send_event(method="notifications/cancelled", params={"requestId": question})
             return _DISMISSED
         finally:
-            del self._answers[here.who.name, question]
-            here.hub.unsubscribe(subscription)
+            del self._answers[state.principal.name, question]
+            state.hub.unsubscribe(subscription)
             await cancel_all(*watchers)
 
     async def _while_asked(
-        self, here: ScopedState, subscription: Subscription, is_asked: Callable[[], Awaitable[bool]]
+        self, state: ScopedState, subscription: Subscription, is_asked: Callable[[], Awaitable[bool]]
     ) -> None:
         subscription.go_live()
         while await is_asked():
-            await subscription.next(here.hub.pace.heartbeat_s)
-            if await authenticator_of(self._request).current_principal(self._request) != here.who:
+            await subscription.next(state.hub.pace.heartbeat_s)
+            if await authenticator_of(self._request).current_principal(self._request) != state.principal:
                 raise NotSignedInError("the token or its roles have changed during the call")
             if subscription.finished.is_set():
                 self._is_over = True

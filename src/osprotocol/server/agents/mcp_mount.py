@@ -87,9 +87,9 @@ def _load() -> Any:
     return import_module("osprotocol.server.agents.mcp")
 
 
-async def _take_late_answer(here: ScopedState, modes: Collection[str], run_id: str, key: str, response: Any) -> None:
+async def _take_late_answer(state: ScopedState, modes: Collection[str], run_id: str, key: str, response: Any) -> None:
     mcp = await asyncio.to_thread(_load)
-    await mcp.take_late_answer(ServerGateway(here, "mcp"), modes, run_id, key, response)
+    await mcp.take_late_answer(ServerGateway(state, "mcp"), modes, run_id, key, response)
 
 
 def _new_session_manager(keys: list[str]) -> StreamableHTTPSessionManager:
@@ -117,6 +117,6 @@ class _DelegatedResponse(Response):
 
 
 @router.post("/mcp")
-async def answer_client(request: Request, who: Annotated[Principal, allow(Permission.READ)]) -> Response:
+async def answer_client(request: Request, principal: Annotated[Principal, allow(Permission.READ)]) -> Response:
     """Pass a request on to the MCP server. Each tool asks for its own permission."""
     return _DelegatedResponse(request.app.state.mcp)

@@ -37,9 +37,9 @@ class Verdict(NamedTuple, Generic[K]):
 class ActionPreviews:
     """Asks the engine's rules on a snapshot. The caller passes the full ids of runs that the principal may see."""
 
-    def __init__(self, engine: EmbeddedEngine, who: Principal) -> None:
+    def __init__(self, engine: EmbeddedEngine, principal: Principal) -> None:
         self._engine = engine
-        self._who = who
+        self._principal = principal
 
     async def verdicts(
         self,
@@ -51,7 +51,7 @@ class ActionPreviews:
 
         `known` is the state of one of them, which saves reading it again. Its commands must not need its journal.
         """
-        with acting_as(self._who):
+        with acting_as(self._principal):
             actor = acting.get()
         now, run_ids = self._engine.clock.now(), list(commands_by_run)
 
@@ -92,9 +92,9 @@ class ActionPreviews:
                 reason = error.problem
             case _:
                 reason = without_run_prefix(str(error), run_id)
-        if any(run.id in reason and not self._who.sees(run.workflow) for run in preview.runs_read):
+        if any(run.id in reason and not self._principal.sees(run.workflow) for run in preview.runs_read):
             return "a related run of another workflow prevents it"
-        return redact_text(reason, fully=sees_redacted(self._who))
+        return redact_text(reason, fully=sees_redacted(self._principal))
 
     async def repeated_sagas(self, run_id: str, retry_id: str | None = None) -> RepeatedSagas | None:
         """Return the sagas that a run's retry repeats; see `read_repeated_sagas`."""

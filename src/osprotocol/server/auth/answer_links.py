@@ -35,13 +35,13 @@ def allow(permission: Permission) -> Any:
     return Depends(permitted)
 
 
-def needs_sign_in(who: Principal, request: protocol.Request) -> bool:
+def needs_sign_in(principal: Principal, request: protocol.Request) -> bool:
     """Return whether a user who came by an answer link must sign in to answer a request.
 
     Otherwise one person with the links of several users could answer a request that needs different people.
     """
     votes = max(request.required_approvals, request.reject_threshold)
-    return who.request is not None and (votes > 1 or request.four_eyes or bool(request.not_by))
+    return principal.request is not None and (votes > 1 or request.four_eyes or bool(request.not_by))
 
 
 async def _link_principal(request: Request) -> Principal | None:

@@ -87,24 +87,24 @@ class Authenticator:
         except NotSignedInError:
             return None
 
-    async def wait_for_rights_change(self, request: Request, who: Principal, interval_s: float) -> None:
+    async def wait_for_rights_change(self, request: Request, principal: Principal, interval_s: float) -> None:
         """Wait until a principal's credentials become invalid or its rights change.
 
         Args:
             request: carries the credentials.
-            who: the principal to compare with.
+            principal: the principal to compare with.
             interval_s: how often to check when no change is announced.
         """
         while True:
             change = self._rights_changed
             with suppress(OSProtocolError):  # retried later; a failed read is no reason to end a stream
-                if await self.current_principal(request) != who:
+                if await self.current_principal(request) != principal:
                     return
             with suppress(TimeoutError):
                 async with asyncio.timeout(interval_s):
                     await change.wait()
 
-    def watch(self, request: Request, who: Principal) -> Callable[[], Awaitable[bool]]:
+    def watch(self, request: Request, principal: Principal) -> Callable[[], Awaitable[bool]]:
         """Return a check that a stream makes before it sends: whether its principal's rights are unchanged.
 
         The check sees changes by other processes immediately, at the cost of one read that all streams share.
@@ -118,7 +118,7 @@ class Authenticator:
             version = await asyncio.shield(self._version_read)
             if version != checked_version:
                 with suppress(OSProtocolError):  # as in `wait_for_rights_change`
-                    if await self.current_principal(request) != who:
+                    if await self.current_principal(request) != principal:
                         return False
                     checked_version = version
             return True

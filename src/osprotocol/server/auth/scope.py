@@ -44,12 +44,12 @@ class Scope:
 
     Args:
         engine: used to look up a run's workflow.
-        who: the principal.
+        principal: the principal.
     """
 
-    def __init__(self, engine: Engine, who: Principal) -> None:
-        self._engine, self._who = engine, who
-        self._is_limited = who.workflows is not None
+    def __init__(self, engine: Engine, principal: Principal) -> None:
+        self._engine, self._principal = engine, principal
+        self._is_limited = principal.workflows is not None
         self._last_checked = "", False  # the runs of a list often have the same parent, or wait for the same run
 
     async def run(self, run: RunSnapshot) -> RunSnapshot:
@@ -92,7 +92,7 @@ class Scope:
         """Filter a step record like `event`."""
         if self._starts_hidden_run(step.name):
             return step.model_copy(update={"name": START_STEP + OTHER_WORKFLOW, "result": None, "error": None})
-        if step.kind != "child" or self._who.sees(step.name):
+        if step.kind != "child" or self._principal.sees(step.name):
             error = self.without_child_errors(step.error)
             return step if error is step.error else step.model_copy(update={"error": error})
         error = None if step.error is None else ErrorInfo.model_validate(_OTHER_ERROR)
@@ -100,7 +100,9 @@ class Scope:
         return step.model_copy(update=changes)
 
     def _starts_hidden_run(self, step: str | None) -> bool:
-        return step is not None and step.startswith(START_STEP) and not self._who.sees(step.removeprefix(START_STEP))
+        return (
+            step is not None and step.startswith(START_STEP) and not self._principal.sees(step.removeprefix(START_STEP))
+        )
 
     def without_child_errors(self, value: V) -> V:
         """Replace each string in a value that quotes the error or traceback of a child in a hidden workflow."""
@@ -109,7 +111,7 @@ class Scope:
 
     def _scrub(self, value: Any) -> Any:
         if isinstance(value, str):
-            return without_hidden_child(value, self._who.sees)
+            return without_hidden_child(value, self._principal.sees)
         if isinstance(value, list | tuple):
             items = [self._scrub(item) for item in value]
             return value if all(new is old for new, old in zip(items, value, strict=True)) else type(value)(items)
@@ -127,7 +129,7 @@ class Scope:
             return name, {}
         if kind in _OF_STARTS:
             return (START_STEP + OTHER_WORKFLOW, {}) if self._starts_hidden_run(name) else (name, data)
-        if kind in _NAMED_AFTER_CHILD and not self._who.sees(name or ""):
+        if kind in _NAMED_AFTER_CHILD and not self._principal.sees(name or ""):
             kept = {key: data[key] for key in ("status", "startedAt") if key in data}
             return OTHER_WORKFLOW, kept | ({"error": _OTHER_ERROR} if data.get("error") else {})
         if kind not in _NAMED_AFTER_CHILD and "runId" in data and await self._is_hidden(data["runId"]):
@@ -137,7 +139,7 @@ class Scope:
     async def _is_hidden(self, run_id: str) -> bool:
         try:
             if self._last_checked[0] != run_id:
-                self._last_checked = run_id, not self._who.sees((await self._engine.get(run_id)).read().workflow)
+                self._last_checked = run_id, not self._principal.sees((await self._engine.get(run_id)).read().workflow)
         except RunNotFoundError:
             return False  # the id of a deleted run reveals nothing
         return self._last_checked[1]

@@ -1,6 +1,6 @@
 """`ScopedEngine`: the engine as one principal may see it.
 
-Routes and pages read through `Here`, so none of them can forget to hide the runs of other workflows from a limited
+Routes and pages read through `RequestState`, so none of them can forget to hide the runs of other workflows from a limited
 user or token, or to redact secrets.
 """
 
@@ -82,15 +82,15 @@ class ScopedEngine:
 
     Args:
         engine: the underlying engine.
-        who: the principal. Only viewers get requests and results redacted: other roles need the exact values to
+        principal: the principal. Only viewers get requests and results redacted: other roles need the exact values to
         decide and to work with.
     """
 
-    def __init__(self, engine: EmbeddedEngine, who: Principal) -> None:
+    def __init__(self, engine: EmbeddedEngine, principal: Principal) -> None:
         self._engine = engine
-        self._who = who
-        self._fully = sees_redacted(who)
-        self._scope = Scope(engine, who)
+        self._principal = principal
+        self._fully = sees_redacted(principal)
+        self._scope = Scope(engine, principal)
 
     def __getattr__(self, name: str) -> Any:
         attribute = getattr(self._engine, name)
@@ -115,11 +115,11 @@ class ScopedEngine:
         """
         if isinstance(update, StoredUpdate) and not self._engine.store.is_local:
             await update.preload(self._engine.readers)
-        if self._who.workflows is None:
+        if self._principal.workflows is None:
             visible: Update = redact_any(update, fully=self._fully)
             return visible
         run = update.read()
-        if not self._who.sees(run.workflow):
+        if not self._principal.sees(run.workflow):
             raise RunNotFoundError(requested_id or run.id)
         return redact_update(update, await self._scope.run(run), fully=self._fully)
 
@@ -135,7 +135,7 @@ class ScopedEngine:
         try:
             update = await self._engine.get(run_id)
         except AmbiguousRunIdError:
-            if self._who.workflows is not None:
+            if self._principal.workflows is not None:
                 raise RunNotFoundError(run_id) from None  # the error would name hidden runs
             raise
         visible = await self._visible_update(update, run_id)
@@ -153,17 +153,17 @@ class ScopedEngine:
         try:
             request = await self._engine.find_request(request_id)
         except AmbiguousRunIdError:
-            if self._who.workflows is None:
+            if self._principal.workflows is None:
                 raise
         else:
-            if self._who.sees(request.workflow):
+            if self._principal.sees(request.workflow):
                 visible: Request = redact_any(request, fully=self._fully)
                 return visible
         raise RequestNotFoundError(request_id.rpartition("-")[0], request_id)
 
     async def state(self, run_id: str) -> bytes:
         """Return what a visible run has published, redacted."""
-        run_id = check_run_reference(run_id) if self._who.workflows is None else (await self.get(run_id)).run_id
+        run_id = check_run_reference(run_id) if self._principal.workflows is None else (await self.get(run_id)).run_id
         data = await self._engine.state(run_id)
         return redact_json(data, fully=self._fully)
 
@@ -212,7 +212,7 @@ class ScopedEngine:
     async def read_heads(self, run_id: str, after: int, limit: int) -> list[EventHead]:
         """Return a batch of event heads, scoped and redacted."""
         heads = await self._engine.read_heads(run_id, after, limit)
-        if self._who.workflows is not None:
+        if self._principal.workflows is not None:
             heads = [await self._scope.head(head) for head in heads]
         # There may be thousands of heads. They have few distinct names, and most carry only their start time.
         names = {name: redact_text(name, fully=self._fully) for name in {head.name for head in heads} if name}
@@ -280,14 +280,14 @@ class ScopedEngine:
             NotPermittedError: a viewer requests anything but a result of up to 1 MiB, which its schema can redact.
         """
         update = await self.get(run_id)
-        if self._who.workflows is not None and await self._is_of_hidden_child(update.run_id, digest):
+        if self._principal.workflows is not None and await self._is_of_hidden_child(update.run_id, digest):
             raise ValueNotFoundError(run_id, digest)
         result = None if update.result is None else large_value_in(update.result)
         is_result = result is not None and result.digest == digest
         if self._fully:
             if result is None or not is_result or result.size > MAX_INLINE_BYTES:
                 advice = "viewers can download only results up to 1 MiB; use the role operator, approver or admin"
-                raise NotPermittedError(self._who.name, "download this value", advice)
+                raise NotPermittedError(self._principal.name, "download this value", advice)
             data = b"".join([part async for part in self._engine.read_value(update.run_id, digest)])
             yield await asyncio.to_thread(redact_result, data, update.read().workflow)
             return
@@ -304,7 +304,7 @@ class ScopedEngine:
     async def _is_of_hidden_child(self, run_id: str, digest: str) -> bool:
         """Return whether a run holds a large value only as the result of a child in a hidden workflow."""
         uses = await self._engine.readers.read(lambda reading: events_with_value(reading, run_id, digest))
-        return bool(uses) and all(kind == "child.completed" and not self._who.sees(name) for kind, name in uses)
+        return bool(uses) and all(kind == "child.completed" and not self._principal.sees(name) for kind, name in uses)
 
     async def read_file(self, request_id: str, digest: str) -> bytes:
         """Return the content of a request's file; see `file_of`."""
@@ -317,7 +317,7 @@ class ScopedEngine:
             NotPermittedError: the principal is a viewer. Secrets in a file cannot be redacted.
         """
         if self._fully:
-            raise NotPermittedError(self._who.name, "open files", "use the role operator, approver or admin")
+            raise NotPermittedError(self._principal.name, "open files", "use the role operator, approver or admin")
         return await read_file(self._engine, request, digest)
 
     async def _has_token(self, run_id: str, digest: str) -> bool:
@@ -343,8 +343,8 @@ class ScopedEngine:
     async def set_paused(self, kind: PauseKind, name: str, paused: bool, reason: str | None, by: str) -> PauseInfo:
         """Pause or resume a visible workflow, or a queue if all workflows are visible."""
         if kind == "queue":
-            self._who.check_unlimited("pause or resume a queue")
-        elif not self._who.sees(name):
+            self._principal.check_unlimited("pause or resume a queue")
+        elif not self._principal.sees(name):
             raise UnknownWorkflowError(name, tuple(sorted(self._catalog().names)))
         return redact_model(await self._engine.set_paused(kind, name, paused, reason, by), fully=self._fully)
 
@@ -370,16 +370,16 @@ class ScopedEngine:
         return self._visible_outlines(found[:limit]), len(found) > limit
 
     def _visible_outlines(self, outlines: Sequence[Outline]) -> list[Outline]:
-        visible = (outline for outline in outlines if self._who.sees(outline.workflow))
+        visible = (outline for outline in outlines if self._principal.sees(outline.workflow))
         return [outline._replace(title=redact_text(outline.title, fully=self._fully)) for outline in visible]
 
     def _find_visible(self, reader: Reader, run_id: str) -> RunState:
         try:
             state = find_run(reader, check_run_reference(run_id))
-            if self._who.sees(state.workflow):
+            if self._principal.sees(state.workflow):
                 return state
         except AmbiguousRunIdError:  # it would name hidden runs
-            if self._who.workflows is None:
+            if self._principal.workflows is None:
                 raise
         raise RunNotFoundError(run_id)
 
@@ -390,12 +390,12 @@ class ScopedEngine:
         return self._catalog().describe_all()
 
     def _catalog(self) -> Catalog:
-        return self._engine._catalog().limited_to(self._who.workflows)
+        return self._engine._catalog().limited_to(self._principal.workflows)
 
     async def workers(self) -> list[WorkerInfo]:
         """Return the workers. A limited principal gets those that serve its workflows, and counts only its runs."""
-        workers, sees = await self._engine.workers(), self._who.sees
-        if self._who.workflows is None:
+        workers, sees = await self._engine.workers(), self._principal.sees
+        if self._principal.workflows is None:
             return workers
         runs = await self._engine.readers.read(lambda reading: count_owned(reading, sees))
         names, own = ("workflows", "child_workflows"), {info.queue for info in self.workflows()}
@@ -412,19 +412,21 @@ class ScopedEngine:
         """Return `workers`, each with its details. A limited principal gets only those of its workflows."""
         workers = await self.workers()
         details_by_worker = await self._engine.readers.read(read_worker_details)
-        if self._who.workflows is not None:
-            details_by_worker = {key: details.limited_to(self._who.sees) for key, details in details_by_worker.items()}
+        if self._principal.workflows is not None:
+            details_by_worker = {
+                key: details.limited_to(self._principal.sees) for key, details in details_by_worker.items()
+            }
         # A worker that joins between the two reads may delete the row of one that has stopped.
         return [(info, details_by_worker[info.id]) for info in workers if info.id in details_by_worker]
 
     async def runs_of_worker(self, worker_id: str, limit: int) -> tuple[list[RunSnapshot], int]:
         """Return up to `limit` of the visible runs that a worker holds, and how many there are."""
-        run_ids = await self._engine.readers.read(lambda reader: owned_run_ids(reader, worker_id, self._who.sees))
+        run_ids = await self._engine.readers.read(lambda reader: owned_run_ids(reader, worker_id, self._principal.sees))
         return list((await self.snapshots(run_ids[:limit])).values()), len(run_ids)
 
     async def schedules(self) -> list[ScheduleInfo]:
         """Return the schedules of the visible workflows, redacted."""
-        visible = [one for one in await self._engine.schedules() if self._who.sees(one.workflow)]
+        visible = [one for one in await self._engine.schedules() if self._principal.sees(one.workflow)]
         return [redact_any(one, fully=self._fully) for one in visible]
 
     async def schedules_with_details(self) -> list[tuple[ScheduleInfo, ScheduleDetails]]:
@@ -434,7 +436,7 @@ class ScopedEngine:
 
         async def to_visible(details: ScheduleDetails) -> ScheduleDetails:
             run = details.last_run
-            if run is None or not self._who.sees(run.workflow):
+            if run is None or not self._principal.sees(run.workflow):
                 return details._replace(last_run=None)
             return details._replace(last_run=redact_model(await self._scope.run(run), fully=self._fully))
 
@@ -446,24 +448,24 @@ class ScopedEngine:
         return self._visible_queues(await self._engine.queues())
 
     def _visible_queues(self, queues: Sequence[QueueHealth]) -> list[QueueHealth]:
-        visible = [one for one in queues if self._who.sees(one.workflow)]
+        visible = [one for one in queues if self._principal.sees(one.workflow)]
         return [redact_model(one, fully=self._fully) for one in self._scope.without_child_errors(visible)]
 
     async def incidents(self, workflow: str | None = None) -> tuple[list[Incident], list[QueueHealth], int]:
         """Return the visible incidents, redacted, with `queues` and the number of running workers."""
-        names = self._who.workflows if workflow is None else list(filter(self._who.sees, [workflow]))
+        names = self._principal.workflows if workflow is None else list(filter(self._principal.sees, [workflow]))
         survey = await take_survey(self._engine.database, workflows=names)
         queues = self._visible_queues(survey.queues)
-        found = find_incidents(replace(survey, queues=queues), is_admin=self._who.may(Permission.WEBHOOKS))
+        found = find_incidents(replace(survey, queues=queues), is_admin=self._principal.may(Permission.WEBHOOKS))
         redacted = [replace(one, detail=redact_text(one.detail, fully=self._fully)) for one in found]
         return redacted, queues, len(survey.workers or ())
 
     async def statistics(self) -> Statistics:
         """Return the statistics of the visible workflows."""
-        if self._who.workflows is None:
+        if self._principal.workflows is None:
             return await self._engine.statistics()
         now = self._engine.clock.now()
-        return await self._engine.readers.read(lambda reading: read_statistics(reading, now, self._who.workflows))
+        return await self._engine.readers.read(lambda reading: read_statistics(reading, now, self._principal.workflows))
 
     async def failures(self, filter: Filter, columns: int) -> Failures:
         """Return the failure statistics of the visible workflows. The engine has already redacted their messages."""
@@ -490,14 +492,14 @@ class ScopedEngine:
             NotPermittedError: it names a hidden workflow.
             InvalidOptionError: one of its labels is a secret.
         """
-        if filter.workflow is not None and not self._who.sees(filter.workflow):
-            self._who.check_unlimited("count the runs of this workflow")
+        if filter.workflow is not None and not self._principal.sees(filter.workflow):
+            self._principal.check_unlimited("count the runs of this workflow")
         if filter.labels and redact(filter.labels, fully=self._fully) is not filter.labels:
             raise InvalidOptionError("label", "is a secret, and cannot be used to count runs")
         return self._scoped_filter(filter)
 
     def _scoped_filter(self, filter: Filter) -> Filter:
-        workflows = self._who.workflows
+        workflows = self._principal.workflows
         if workflows is None or filter.workflow in workflows:
             return filter
         if filter.workflow is None and len(workflows) == 1:  # an index orders the runs of a single workflow
@@ -506,7 +508,7 @@ class ScopedEngine:
 
     async def list_runs(self, filter: Filter, limit: int, cursor: str | None) -> Page[RunSnapshot]:
         """Return a page of visible runs, redacted. A page before the last may have fewer items than `limit`."""
-        if filter.workflow is not None and not self._who.sees(filter.workflow):
+        if filter.workflow is not None and not self._principal.sees(filter.workflow):
             return Page(items=())
         scoped = self._scoped_filter(filter)
 
@@ -520,12 +522,16 @@ class ScopedEngine:
     async def requests(self, filter: RequestFilter, limit: int, cursor: str | None) -> Page[Request]:
         """Return a page of requests, like `list_runs`. The principal's own list has only what its roles may answer."""
         chosen = filter.workflows
-        workflows = self._who.workflows if chosen is None else frozenset(one for one in chosen if self._who.sees(one))
-        scoped = replace(filter, strict=self._who.strict, workflows=workflows)
-        is_own = filter.person is not None and identity(filter.person) == identity(self._who.name)
+        workflows = (
+            self._principal.workflows
+            if chosen is None
+            else frozenset(one for one in chosen if self._principal.sees(one))
+        )
+        scoped = replace(filter, strict=self._principal.strict, workflows=workflows)
+        is_own = filter.person is not None and identity(filter.person) == identity(self._principal.name)
 
         async def to_visible(request: Request) -> Request | None:
-            is_listed = not is_own or self._who.may(permission_to_answer(request.kind))
+            is_listed = not is_own or self._principal.may(permission_to_answer(request.kind))
             return redact_request(request, fully=self._fully) if is_listed else None
 
         return await _next_visible_page(cursor, lambda at: self._engine.requests(scoped, limit, at), to_visible)

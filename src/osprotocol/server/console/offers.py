@@ -33,35 +33,38 @@ class Offer(NamedTuple):
     obstacle_by_action: Mapping[str, str]
 
 
-def previews_of(here: ScopedState) -> ActionPreviews:
+def previews_of(state: ScopedState) -> ActionPreviews:
     """Return the previews for the person who is signed in."""
-    return ActionPreviews(here.unscoped.engine, here.who)
+    return ActionPreviews(state.unscoped.engine, state.principal)
 
 
-async def offer_for_page(here: ScopedState, run: RunSnapshot, update: Update) -> Offer:
+async def offer_for_page(state: ScopedState, run: RunSnapshot, update: Update) -> Offer:
     """Return the offer of a run's own page, which can also fork. `update` is where the page has read `run`."""
     stored = unredacted(update)
     # A retry reads the journal, which must come from the same snapshot as the state.
     known = stored.state if isinstance(stored, StoredUpdate) and not run.status.is_final else None
-    commands: dict[str, ControlCommand | Fork] = {"fork": Fork(here.who.name), **_commands(here, page_actions(run))}
-    verdicts = await previews_of(here).verdicts({run.id: commands}, FOR_ONE_RUN, known)
-    return _offer(here, commands, verdicts[run.id].obstacles)
+    commands: dict[str, ControlCommand | Fork] = {
+        "fork": Fork(state.principal.name),
+        **_commands(state, page_actions(run)),
+    }
+    verdicts = await previews_of(state).verdicts({run.id: commands}, FOR_ONE_RUN, known)
+    return _offer(state, commands, verdicts[run.id].obstacles)
 
 
-async def offers_for(here: ScopedState, runs: Sequence[RunSnapshot]) -> dict[str, Offer]:
+async def offers_for(state: ScopedState, runs: Sequence[RunSnapshot]) -> dict[str, Offer]:
     """Return the offer for each run of a list, by id."""
-    commands_by_run = {run.id: _commands(here, available_actions(run)) for run in runs}
+    commands_by_run = {run.id: _commands(state, available_actions(run)) for run in runs}
     asked = {run_id: commands for run_id, commands in commands_by_run.items() if commands}
-    verdicts = await previews_of(here).verdicts(asked, FOR_EACH_OF_MANY)
-    offers = {run_id: _offer(here, asked[run_id], verdict.obstacles) for run_id, verdict in verdicts.items()}
+    verdicts = await previews_of(state).verdicts(asked, FOR_EACH_OF_MANY)
+    offers = {run_id: _offer(state, asked[run_id], verdict.obstacles) for run_id, verdict in verdicts.items()}
     return dict.fromkeys(commands_by_run, Offer((), {})) | offers
 
 
-def _commands(here: ScopedState, actions: Iterable[Action]) -> dict[str, ControlCommand]:
+def _commands(state: ScopedState, actions: Iterable[Action]) -> dict[str, ControlCommand]:
     # The console asks before it retries a run for the second time, and then passes `again`.
-    return {name: ACTION_BY_NAME[name].command_with(by=here.who.name, again=True) for name in actions}
+    return {name: ACTION_BY_NAME[name].command_with(by=state.principal.name, again=True) for name in actions}
 
 
-def _offer(here: ScopedState, candidates: Iterable[str], obstacle_by_action: Mapping[str, str]) -> Offer:
+def _offer(state: ScopedState, candidates: Iterable[str], obstacle_by_action: Mapping[str, str]) -> Offer:
     accepted = tuple(action for action in candidates if action not in obstacle_by_action)
-    return Offer(accepted if here.who.may(Permission.STEER) else (), obstacle_by_action)
+    return Offer(accepted if state.principal.may(Permission.STEER) else (), obstacle_by_action)

@@ -186,15 +186,15 @@ async def render(
         headers: more headers of the answer.
         values: for the template, besides those that every page has.
     """
-    who: Principal | None = getattr(request.state, "principal", None)
-    if who is not None and who.request is not None:
-        who = None  # came by a link in a message, and is not signed in
+    principal: Principal | None = getattr(request.state, "principal", None)
+    if principal is not None and principal.request is not None:
+        principal = None  # came by a link in a message, and is not signed in
     part = request.url.path.split("/")[1]
     theme = request.cookies.get(THEME_COOKIE)
-    fully = who is None or sees_redacted(who)
+    fully = principal is None or sees_redacted(principal)
     page = {
         "request": request,
-        "who": who,
+        "principal": principal,
         # Of steps, events, logs and errors nobody sees tokens; of inputs and results only those who do more than look.
         "redacted": lambda value: redact(value, fully=fully),
         "shown": lambda value: redact(value, fully=True) if fully else value,
@@ -209,11 +209,11 @@ async def render(
         "cursor": 0,
         **values,
     }
-    if who is not None:
-        here = ScopedState(request)
-        page["inbox_count"], page["inbox_text"] = await eligibility.count(here)
+    if principal is not None:
+        state = ScopedState(request)
+        page["inbox_count"], page["inbox_text"] = await eligibility.count(state)
         # Where the live stream has to begin so that a page that is rendered now misses nothing.
-        page["cursor"] = await here.hub.newest_cursor()
+        page["cursor"] = await state.hub.newest_cursor()
     return HTMLResponse(environment.get_template(template).render(page), status, headers)
 
 
@@ -234,7 +234,7 @@ def plain_error_page(request: Request, title: str, text: str, status: int = 503)
     """An error page that needs no database, and so has no navigation."""
     theme, ways = request.cookies.get(THEME_COOKIE), [("", "Try again")] if request.method == "GET" else []
     page = environment.get_template("error.html").render(
-        dict.fromkeys(("who", "fragment", "notice", "inbox_count")),
+        dict.fromkeys(("principal", "fragment", "notice", "inbox_count")),
         theme=theme if theme in _THEMES else None,
         trouble={"title": title, "text": text, "code": status, "ways": [*ways, ("/today", "Today")]},
     )

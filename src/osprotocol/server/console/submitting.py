@@ -20,19 +20,19 @@ class Submission:
         subject: what the form starts. The same nonce with another subject starts another run.
     """
 
-    def __init__(self, here: ScopedState, nonce: str, subject: str) -> None:
-        self._here = here
-        self._key = f"{here.who.name} form {nonce} {subject}" if _NONCE.fullmatch(nonce) else None
+    def __init__(self, state: ScopedState, nonce: str, subject: str) -> None:
+        self._state = state
+        self._key = f"{state.principal.name} form {nonce} {subject}" if _NONCE.fullmatch(nonce) else None
 
     async def earlier_run(self) -> str | None:
         """Return the id of the run that this form has started already; None if it has not."""
-        response = None if self._key is None else await self._here.services.idempotency.find_response(self._key)
+        response = None if self._key is None else await self._state.services.idempotency.find_response(self._key)
         return None if response is None else response.run
 
     async def start_once(self, start: Callable[[], Awaitable[str]]) -> str:
         """Call `start` as the user, and return the id of its run, or that of the `earlier_run`."""
         try:
-            with acting_as(self._here.who, reply_key=self._key, reply_digest=""):
+            with acting_as(self._state.principal, reply_key=self._key, reply_digest=""):
                 return await start()
         except DuplicateRequestError:
             run_id = await self.earlier_run()

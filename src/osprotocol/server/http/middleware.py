@@ -200,10 +200,10 @@ class SecurityMiddleware:
         if not scope["path"].startswith("/api/") or "authorization" not in request.headers:
             return BODY_BYTES
         try:
-            who = request.state.principal = await request.app.state.authenticator.identify(request)
+            principal = request.state.principal = await request.app.state.authenticator.identify(request)
         except OSProtocolError:
             return BODY_BYTES
-        if who is None or not any(who.may(permission) for permission in _LARGE_BODY_PERMISSIONS):
+        if principal is None or not any(principal.may(permission) for permission in _LARGE_BODY_PERMISSIONS):
             return BODY_BYTES
         await self._large_body_lock.acquire()
         scope[_HOLDS_LARGE_LOCK] = True

@@ -181,16 +181,16 @@ class _Exchange:
         self._own = self._release = self._revealed or self._cookie or (_UNKNOWN if _is_typical(self._request) else None)
         if self._revealed is None and self._own in (FIRST, SECOND):
             return
-        here = ScopedState(self._request)
-        name = f"client of {here.who.via}"
+        state = ScopedState(self._request)
+        name = f"client of {state.principal.via}"
         try:
-            remembered = await here.services.settings.get(name)
+            remembered = await state.services.settings.get(name)
             if self._revealed is None:
                 self._release = FIRST if remembered == FIRST else self._own
             elif self._revealed != (remembered or SECOND):
-                await here.services.settings.set(name, self._revealed)
+                await state.services.settings.set(name, self._revealed)
         except OSProtocolError as error:  # the request itself has been carried out, so it gets its reply
-            _log.warning("cannot look up or store which release uses %s: %s", here.who.via, error)
+            _log.warning("cannot look up or store which release uses %s: %s", state.principal.via, error)
 
     async def _finish(self, start: Message, body: bytes) -> None:
         try:

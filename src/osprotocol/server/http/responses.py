@@ -187,7 +187,7 @@ _lock_by_key: WeakValueDictionary[tuple[int, str], asyncio.Lock] = WeakValueDict
 
 
 async def execute_once(
-    here: ScopedState,
+    state: ScopedState,
     call: Call[Any],
     execute: Callable[[], Awaitable[Response]],
     rebuild: Callable[[str | None], Awaitable[Response]],
@@ -195,7 +195,7 @@ async def execute_once(
     """Execute a write as the caller, at most once per Idempotency-Key.
 
     Args:
-        here: the server's state for the caller.
+        state: the server's state for the caller.
         call: the request.
         execute: makes the change and returns the response.
         rebuild: takes the run id and builds a response from the current state. It is used when the change was made
@@ -207,40 +207,40 @@ async def execute_once(
         DuplicateRequestError: the key was used with another request.
     """
     if call.key is None:
-        with acting_as(here.who):
+        with acting_as(state.principal):
             return await execute()
-    scope = "\n".join((here.who.name, call.target, call.key))
-    workflows = "" if here.who.workflows is None else ",".join(sorted(here.who.workflows))
+    scope = "\n".join((state.principal.name, call.target, call.key))
+    workflows = "" if state.principal.workflows is None else ",".join(sorted(state.principal.workflows))
     digest = hashlib.sha256(f"{call.digest}\n{workflows}".encode()).hexdigest()
-    lock = _lock_by_key.setdefault((id(here.services), scope), asyncio.Lock())
+    lock = _lock_by_key.setdefault((id(state.services), scope), asyncio.Lock())
     async with lock:
-        stored = await here.services.idempotency.find_response(scope)
+        stored = await state.services.idempotency.find_response(scope)
         if stored is None:
             try:
-                with acting_as(here.who, scope, digest):
+                with acting_as(state.principal, scope, digest):
                     response = await execute()
             except DuplicateRequestError:  # another server on the same database executed it
-                stored = await here.services.idempotency.find_response(scope)
+                stored = await state.services.idempotency.find_response(scope)
                 if stored is None:
                     raise DuplicateRequestError(call.key) from None
             else:
-                await _store_response(here, scope, digest, response)
+                await _store_response(state, scope, digest, response)
                 return response
         if stored.digest != digest:
             raise DuplicateRequestError(call.key, "was already used for another request")
         if stored.status is None or stored.body is None:
             response = await rebuild(stored.run)
-            await _store_response(here, scope, digest, response)
+            await _store_response(state, scope, digest, response)
         else:
             response = _stored_response(stored.status, stored.body, call.target)
         response.headers[REPLAYED_HEADER] = "true"
         return response
 
 
-async def _store_response(here: ScopedState, scope: str, digest: str, response: Response) -> None:
+async def _store_response(state: ScopedState, scope: str, digest: str, response: Response) -> None:
     try:
         body = bytes(response.body).decode() if len(response.body) <= MAX_STORED_BYTES else None
-        await here.services.idempotency.store_response(scope, digest, response.status_code, body)
+        await state.services.idempotency.store_response(scope, digest, response.status_code, body)
     except StoreError as error:
         _log.warning("could not store a response for its Idempotency-Key: %s", error)  # the change is committed
 

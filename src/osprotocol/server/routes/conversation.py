@@ -20,7 +20,7 @@ from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.http.openapi import RUN_LOOKUP_ERRORS, WRITE_ERRORS, responses_of
 from osprotocol.server.http.responses import Call, json_body, reply
 from osprotocol.server.routes import api_router
-from osprotocol.server.state import Here
+from osprotocol.server.state import RequestState
 
 router = api_router("messages")
 
@@ -68,9 +68,11 @@ class CallReply(Wire):
 
 
 @router.get("/runs/{run_id}/state", responses=responses_of(PublishedState, *RUN_LOOKUP_ERRORS))
-async def get_state(run_id: str, here: Here, who: Annotated[Principal, allow(Permission.READ)]) -> Response:
+async def get_state(
+    run_id: str, server_state: RequestState, principal: Annotated[Principal, allow(Permission.READ)]
+) -> Response:
     """Read what a run has published."""
-    state = await here.engine.state(run_id)
+    state = await server_state.engine.state(run_id)
     body = b'{"state":%b}%b' % (without_metadata(state), metadata_of(state).encode())
     return reply(with_notes(body, {"/state": state}))
 
@@ -78,19 +80,19 @@ async def get_state(run_id: str, here: Here, who: Annotated[Principal, allow(Per
 @router.post("/runs/{run_id}/calls", responses=responses_of(CallReply, *WRITE_ERRORS, *RUN_LOOKUP_ERRORS, e.CallError))
 async def call_run(
     run_id: str,
-    here: Here,
-    who: Annotated[Principal, allow(Permission.START)],
+    state: RequestState,
+    principal: Annotated[Principal, allow(Permission.START)],
     sent: Annotated[Call[CallBody], json_body(CallBody)],
 ) -> Response:
     """Call a run, and wait up to 5 seconds for its reply."""
-    body, run_id = sent.body, (await here.engine.get(run_id)).run_id
-    call_id = body.id or (sent.key and digest(f"{who.name}\n{sent.key}".encode()))
-    call = call_of(body.name, body.value, call_id, who.name)
+    body, run_id = sent.body, (await state.engine.get(run_id)).run_id
+    call_id = body.id or (sent.key and digest(f"{principal.name}\n{sent.key}".encode()))
+    call = call_of(body.name, body.value, call_id, principal.name)
     timeout_s = body.timeout_ms / 1_000 if body.timeout_ms and body.timeout_ms <= _HELD_MS else None
     try:
-        with acting_as(who):
+        with acting_as(principal):
             async with asyncio.timeout(None if timeout_s else _HELD_MS / 1_000):
-                result = await here.engine.call(run_id, call, timeout_s)
+                result = await state.engine.call(run_id, call, timeout_s)
     except TimeoutError:
         return reply(b'{"id":%b,"pending":true,"result":null}' % encode(call.id).encode())
     answer = b'{"id":%b,"pending":false,"result":%b}' % (encode(call.id).encode(), result)

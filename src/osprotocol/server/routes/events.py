@@ -21,7 +21,7 @@ from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.http.openapi import READ_ERRORS, RUN_LOOKUP_ERRORS, responses_of
 from osprotocol.server.http.responses import reply_items, reply_whole_items
 from osprotocol.server.routes import api_router
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 from osprotocol.server.streaming.frames import MEDIA_TYPE, control_frame
 from osprotocol.server.streaming.stream import EventStream, ItemStream
 
@@ -80,18 +80,18 @@ def _position(last_event_id: str | None, after: int) -> int:
 
 
 async def _stream(
-    here: ScopedState, request: Request, run: Update | None, newest: int, after: int, logs: int = 0
+    state: ScopedState, request: Request, run: Update | None, newest: int, after: int, logs: int = 0
 ) -> Response:
     if after > newest:
         return Response(control_frame("reset", reason="history-gone"), media_type=MEDIA_TYPE)
-    authenticator, hub = authenticator_of(request), here.hub
-    subscription = await hub.subscribe(here.who, None if run is None else run.run_id)
+    authenticator, hub = authenticator_of(request), state.hub
+    subscription = await hub.subscribe(state.principal, None if run is None else run.run_id)
     return EventStream(
         hub,
-        here.engine,
+        state.engine,
         subscription,
-        lambda: authenticator.wait_for_rights_change(request, here.who, hub.pace.recheck_s),
-        authenticator.watch(request, here.who),
+        lambda: authenticator.wait_for_rights_change(request, state.principal, hub.pace.recheck_s),
+        authenticator.watch(request, state.principal),
         after,
         None if run is None else run.status,
         logs,
@@ -103,8 +103,8 @@ async def _stream(
 async def list_run_events(
     run_id: str,
     request: Request,
-    here: Here,
-    who: Reader,
+    state: RequestState,
+    principal: Reader,
     after: After = 0,
     limit: Limit = limits.PAGE_SIZE,
     newest: Newest = False,
@@ -112,7 +112,7 @@ async def list_run_events(
     last_event_id: LastEventId = None,
 ) -> Response:
     """List events of a run, oldest first. ``Accept: text/event-stream`` adds live events until the run ends."""
-    update, engine = await here.engine.get(run_id), here.engine
+    update, engine = await state.engine.get(run_id), state.engine
     if _wants_stream(request):
         # A browser's EventSource has no token. Clients with one wait for the frame ``end``.
         if update.status.is_final and last_event_id == str(update.event) and "authorization" not in request.headers:
@@ -120,7 +120,7 @@ async def list_run_events(
         if logs_after is None:
             lines = await engine.logs(update.run_id, 0, -1)
             logs_after = lines[-1].number if lines else 0
-        return await _stream(here, request, update, update.event, _position(last_event_id, after), logs_after)
+        return await _stream(state, request, update, update.event, _position(last_event_id, after), logs_after)
     found = await engine.read_events(update.run_id, after, -limit if newest else limit)
     events = found if newest else _fitting(found)
     more = newest or len(found) == limit or len(events) < len(found)
@@ -135,8 +135,8 @@ async def list_run_events(
 async def stream_run(
     run_id: str,
     request: Request,
-    here: Here,
-    who: Reader,
+    state: RequestState,
+    principal: Reader,
     after: Annotated[str | None, Query(description="Only the items after the one with this cursor.")] = None,
     last_event_id: LastEventId = None,
 ) -> Response:
@@ -144,16 +144,16 @@ async def stream_run(
 
     Without ``Accept: text/event-stream``, the response ends after the items that exist now.
     """
-    run, cursor = await here.engine.get(run_id), last_event_id or after
+    run, cursor = await state.engine.get(run_id), last_event_id or after
     number = parse_cursor(cursor, run.run_id, run.event).event
     if last_event_id and run.status.is_final and _wants_stream(request):
-        events = await here.engine.read_events(run.run_id, number - 1, 1)
+        events = await state.engine.read_events(run.run_id, number - 1, 1)
         if any(one.number == number and one.status in FINAL_STATUSES for one in events):
             return Response(status_code=204)
-    authenticator, hub = authenticator_of(request), here.hub
-    rights_change = partial(authenticator.wait_for_rights_change, request, who, hub.pace.recheck_s)
-    subscription = await hub.subscribe(who, run.run_id)
-    response = ItemStream(hub, here.engine, subscription, rights_change, authenticator.watch(request, who), 0)
+    authenticator, hub = authenticator_of(request), state.hub
+    rights_change = partial(authenticator.wait_for_rights_change, request, principal, hub.pace.recheck_s)
+    subscription = await hub.subscribe(principal, run.run_id)
+    response = ItemStream(hub, state.engine, subscription, rights_change, authenticator.watch(request, principal), 0)
     response.cursor, response.waits = cursor, _wants_stream(request)
     return response
 
@@ -161,8 +161,8 @@ async def stream_run(
 @router.get("/events", responses=responses_of(Page[Event], *READ_ERRORS, kind=MEDIA_TYPE))
 async def list_events(
     request: Request,
-    here: Here,
-    who: Reader,
+    state: RequestState,
+    principal: Reader,
     after: After = 0,
     limit: Limit = limits.PAGE_SIZE,
     newest: Newest = False,
@@ -170,17 +170,17 @@ async def list_events(
 ) -> Response:
     """List events of all runs, oldest first. ``Accept: text/event-stream`` adds live events."""
     if _wants_stream(request):
-        return await _stream(here, request, None, await here.hub.newest_cursor(), _position(last_event_id, after))
-    engine = here.engine
+        return await _stream(state, request, None, await state.hub.newest_cursor(), _position(last_event_id, after))
+    engine = state.engine
     if newest:
         found = await engine.read_events(None, 0, -limit)
         return reply_whole_items(
-            engine, await here.hub.visible_events(who, found), str(found[-1].cursor if found else 0)
+            engine, await state.hub.visible_events(principal, found), str(found[-1].cursor if found else 0)
         )
     for _ in range(_PAGES_AT_ONCE):
         found = await engine.read_events(None, after, limit)
         fitting = _fitting(found)
-        events = await here.hub.visible_events(who, fitting)
+        events = await state.hub.visible_events(principal, fitting)
         after = fitting[-1].cursor if fitting else after
         if len(fitting) == len(found) < limit:
             return reply_whole_items(engine, events)

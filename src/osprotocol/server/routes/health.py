@@ -16,7 +16,7 @@ from osprotocol.server.http.openapi import READ_ERRORS, responses_of
 from osprotocol.server.http.responses import API, JSON, reply
 from osprotocol.server.metrics import CONTENT_TYPE
 from osprotocol.server.routes import api_router
-from osprotocol.server.state import Here
+from osprotocol.server.state import RequestState
 
 router = api_router("health", prefix="")
 
@@ -40,10 +40,10 @@ async def is_alive() -> Response:
 @router.get(
     "/readyz", dependencies=[allow(Permission.PUBLIC)], responses={**responses_of(Health), 503: {"model": Health}}
 )
-async def is_ready(request: Request, here: Here) -> Response:
+async def is_ready(request: Request, state: RequestState) -> Response:
     """Check that the server can start runs: 200, or 503 with the reason in the server's log."""
     readiness: Readiness = request.app.state.readiness
-    if await readiness.problems(here.unscoped.engine.problems):
+    if await readiness.problems(state.unscoped.engine.problems):
         return reply(Health(status="unavailable"), 503)
     return reply(Health(status="ok"))
 
@@ -52,20 +52,24 @@ async def is_ready(request: Request, here: Here) -> Response:
     "/metrics",
     responses={**responses_of(None, *READ_ERRORS), 200: {"content": {"text/plain": {"schema": {"type": "string"}}}}},
 )
-async def get_metrics(request: Request, here: Here, who: Annotated[Principal, allow(Permission.READ)]) -> Response:
+async def get_metrics(
+    request: Request, state: RequestState, principal: Annotated[Principal, allow(Permission.READ)]
+) -> Response:
     """Get metrics in the Prometheus text format."""
-    who.check_unlimited("see metrics")
+    principal.check_unlimited("see metrics")
     readiness: Readiness = request.app.state.readiness
-    problems = await readiness.problems(here.unscoped.engine.problems)
-    statistics, diagnostics = await here.engine.statistics(), here.services.diagnostics
-    decisions, survey = await diagnostics.decision_statistics(), await take_survey(here.services.database)
+    problems = await readiness.problems(state.unscoped.engine.problems)
+    statistics, diagnostics = await state.engine.statistics(), state.services.diagnostics
+    decisions, survey = await diagnostics.decision_statistics(), await take_survey(state.services.database)
     history = await diagnostics.skipping_since(), await diagnostics.duration_buckets()
     text = request.app.state.metrics.text(statistics, len(problems), decisions, survey, *history)
     return Response(text, headers={"Content-Type": CONTENT_TYPE})
 
 
 @router.get(f"{API}/openapi.json", responses=responses_of(dict[str, Any], *READ_ERRORS))
-async def get_openapi(request: Request, here: Here, who: Annotated[Principal, allow(Permission.READ)]) -> Response:
+async def get_openapi(
+    request: Request, state: RequestState, principal: Annotated[Principal, allow(Permission.READ)]
+) -> Response:
     """Get the OpenAPI 3.1 description of this API."""
-    servers = [{"url": here.settings.prefix or "/"}]
+    servers = [{"url": state.settings.prefix or "/"}]
     return Response(to_json(request.app.state.description() | {"servers": servers}), media_type=JSON)

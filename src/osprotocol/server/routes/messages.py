@@ -14,7 +14,7 @@ from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.http.openapi import RUN_LOOKUP_ERRORS, WRITE_ERRORS, responses_of
 from osprotocol.server.http.responses import Call, execute_once, json_body, reply
 from osprotocol.server.routes import api_router
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 
 router = api_router("messages")
 
@@ -28,30 +28,30 @@ class Taken(Wire):
     runs: int
 
 
-async def _send(here: ScopedState, call: Call[MessageBody], run_id: str | None) -> Response:
+async def _send(state: ScopedState, call: Call[MessageBody], run_id: str | None) -> Response:
     body = call.body
-    message = message_of(body.name, body.value, body.key, body.id, here.who.name)
+    message = message_of(body.name, body.value, body.key, body.id, state.principal.name)
 
     async def act() -> Response:
-        return reply(Taken(runs=await here.engine.send(message, run_id)))
+        return reply(Taken(runs=await state.engine.send(message, run_id)))
 
     async def again(_: str | None) -> Response:
         return reply(Taken(runs=0))
 
-    return await execute_once(here, call, act, again)
+    return await execute_once(state, call, act, again)
 
 
 @router.post("/messages", responses=responses_of(Taken, *WRITE_ERRORS))
-async def send_message(here: Here, who: Sender, call: Sent) -> Response:
+async def send_message(state: RequestState, principal: Sender, call: Sent) -> Response:
     """Send a message to all runs that wait for its name and key, now or later."""
-    who.check_unlimited("send messages to any run")
-    return await _send(here, call, None)
+    principal.check_unlimited("send messages to any run")
+    return await _send(state, call, None)
 
 
 @router.post(
     "/runs/{run_id}/messages",
     responses=responses_of(Taken, *WRITE_ERRORS, *RUN_LOOKUP_ERRORS, e.InvalidTransitionError, e.InvalidAnswerError),
 )
-async def send_message_to_run(run_id: str, here: Here, who: Sender, call: Sent) -> Response:
+async def send_message_to_run(run_id: str, state: RequestState, principal: Sender, call: Sent) -> Response:
     """Send a message to one run."""
-    return await _send(here, call, (await here.engine.get(run_id)).run_id)
+    return await _send(state, call, (await state.engine.get(run_id)).run_id)

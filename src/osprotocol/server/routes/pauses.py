@@ -15,7 +15,7 @@ from osprotocol.server.auth.redaction import redact_model
 from osprotocol.server.http.openapi import WRITE_ERRORS, responses_of
 from osprotocol.server.http.responses import Call, execute_once, json_body, reply
 from osprotocol.server.routes import api_router
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 
 router = api_router("operations")
 
@@ -23,36 +23,36 @@ Operator = Annotated[Principal, allow(Permission.STEER)]
 Reason = Annotated[Call[ReasonBody], json_body(ReasonBody, optional=True)]
 
 
-async def _change(here: ScopedState, call: Call[ReasonBody], kind: PauseKind, name: str, paused: bool) -> Response:
+async def _change(state: ScopedState, call: Call[ReasonBody], kind: PauseKind, name: str, paused: bool) -> Response:
     async def act() -> Response:
-        return reply(await here.engine.set_paused(kind, name, paused, call.body.reason, here.who.name))
+        return reply(await state.engine.set_paused(kind, name, paused, call.body.reason, state.principal.name))
 
     async def again(_: str | None) -> Response:
-        info = await here.unscoped.engine.readers.read(lambda reader: read_pause(reader, kind, name))
+        info = await state.unscoped.engine.readers.read(lambda reader: read_pause(reader, kind, name))
         return reply(redact_model(info, fully=False))
 
-    return await execute_once(here, call, act, again)
+    return await execute_once(state, call, act, again)
 
 
 @router.post("/queues/{name}/pause", responses=responses_of(PauseInfo, *WRITE_ERRORS))
-async def pause_queue(name: str, here: Here, who: Operator, call: Reason) -> Response:
+async def pause_queue(name: str, state: RequestState, principal: Operator, call: Reason) -> Response:
     """Stop executing the runs of a queue. Running steps finish, and new runs wait."""
-    return await _change(here, call, "queue", name, True)
+    return await _change(state, call, "queue", name, True)
 
 
 @router.post("/queues/{name}/resume", responses=responses_of(PauseInfo, *WRITE_ERRORS))
-async def resume_queue(name: str, here: Here, who: Operator, call: Reason) -> Response:
+async def resume_queue(name: str, state: RequestState, principal: Operator, call: Reason) -> Response:
     """End the pause of a queue."""
-    return await _change(here, call, "queue", name, False)
+    return await _change(state, call, "queue", name, False)
 
 
 @router.post("/workflows/{name}/pause", responses=responses_of(PauseInfo, *WRITE_ERRORS, UnknownWorkflowError))
-async def pause_workflow(name: str, here: Here, who: Operator, call: Reason) -> Response:
+async def pause_workflow(name: str, state: RequestState, principal: Operator, call: Reason) -> Response:
     """Stop executing the runs of a workflow. Running steps finish, and new runs wait."""
-    return await _change(here, call, "workflow", name, True)
+    return await _change(state, call, "workflow", name, True)
 
 
 @router.post("/workflows/{name}/resume", responses=responses_of(PauseInfo, *WRITE_ERRORS, UnknownWorkflowError))
-async def resume_workflow(name: str, here: Here, who: Operator, call: Reason) -> Response:
+async def resume_workflow(name: str, state: RequestState, principal: Operator, call: Reason) -> Response:
     """End the pause of a workflow."""
-    return await _change(here, call, "workflow", name, False)
+    return await _change(state, call, "workflow", name, False)

@@ -26,12 +26,12 @@ from osprotocol.server.auth.permissions import Permission, Principal, Role, allo
 from osprotocol.server.http.openapi import READ_ERRORS, WRITE_ERRORS, responses_of
 from osprotocol.server.http.responses import JSON, Call, execute_once, json_body, reply, reply_items
 from osprotocol.server.routes import api_router
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 
 router = api_router("people")
 
-Anybody = Annotated[Principal, allow(Permission.OWN)]
-Keeper = Annotated[Principal, allow(Permission.PEOPLE)]
+AnyUser = Annotated[Principal, allow(Permission.OWN)]
+UserAdmin = Annotated[Principal, allow(Permission.PEOPLE)]
 Auditor = Annotated[Principal, allow(Permission.AUDIT)]
 RoleName = Annotated[
     Literal["viewer", "operator", "approver", "admin"],
@@ -135,47 +135,49 @@ B = TypeVar("B", NewUserBody, ChangeUserBody)
 
 
 @router.get("/me", responses=responses_of(Me, *READ_ERRORS))
-async def show_me(here: Here, who: Anybody) -> Response:
+async def show_me(state: RequestState, principal: AnyUser) -> Response:
     """Get the signed-in person."""
-    return reply(await _me(here))
+    return reply(await _me(state))
 
 
-async def _me(here: ScopedState) -> Me:
-    who, user = here.who, await here.services.users.find(here.who.name)
+async def _me(state: ScopedState) -> Me:
+    principal, user = state.principal, await state.services.users.find(state.principal.name)
     return Me(
-        name=who.name,
-        roles=tuple(role.value for role in Role if role in who.roles),
+        name=principal.name,
+        roles=tuple(role.value for role in Role if role in principal.roles),
         groups=() if user is None else user.groups,
         away=None if user is None else user.away,
-        via=who.via,
-        workflows=None if who.workflows is None else tuple(sorted(who.workflows)),
+        via=principal.via,
+        workflows=None if principal.workflows is None else tuple(sorted(principal.workflows)),
         features=(NOTES, _OWN_TIMEOUT),
     )
 
 
 @router.put("/me/away", responses=responses_of(Me, *WRITE_ERRORS, e.UserNotFoundError))
-async def go_away(here: Here, who: Anybody, call: Annotated[Call[AwayBody], json_body(AwayBody)]) -> Response:
+async def go_away(
+    state: RequestState, principal: AnyUser, call: Annotated[Call[AwayBody], json_body(AwayBody)]
+) -> Response:
     """Let another user answer requests that name you until you are back.
 
     This needs a browser session or the token of an admin.
     """
-    who.check_session("choose a deputy")
+    principal.check_session("choose a deputy")
 
     async def act() -> Response:
-        await here.services.users.set_away(who.name, call.body.until, call.body.deputy, by=who.name)
-        return reply(await _me(here))
+        await state.services.users.set_away(principal.name, call.body.until, call.body.deputy, by=principal.name)
+        return reply(await _me(state))
 
     async def again(_: str | None) -> Response:
-        return reply(await _me(here))
+        return reply(await _me(state))
 
-    return await execute_once(here, call, act, again)
+    return await execute_once(state, call, act, again)
 
 
 @router.delete("/me/away", status_code=204, responses=responses_of(None, *READ_ERRORS, e.UserNotFoundError, status=204))
-async def come_back(here: Here, who: Anybody) -> Response:
+async def come_back(state: RequestState, principal: AnyUser) -> Response:
     """End your absence."""
-    with acting_as(who):
-        await here.services.users.set_away(who.name, None, None, by=who.name)
+    with acting_as(principal):
+        await state.services.users.set_away(principal.name, None, None, by=principal.name)
     return Response(status_code=204)
 
 
@@ -183,9 +185,9 @@ async def come_back(here: Here, who: Anybody) -> Response:
 
 
 @router.get("/users", responses=responses_of(Page[UserInfo], *READ_ERRORS))
-async def list_users(here: Here, who: Keeper) -> Response:
+async def list_users(state: RequestState, principal: UserAdmin) -> Response:
     """List all users by name."""
-    return reply_items(await here.services.users.all())
+    return reply_items(await state.services.users.all())
 
 
 @router.post(
@@ -194,7 +196,10 @@ async def list_users(here: Here, who: Keeper) -> Response:
     responses=responses_of(UserInfo, *WRITE_ERRORS, e.InvalidNameError, e.UserExistsError, status=201),
 )
 async def add_user(
-    request: Request, here: Here, who: Keeper, call: Annotated[Call[NewUserBody], json_body(NewUserBody)]
+    request: Request,
+    state: RequestState,
+    principal: UserAdmin,
+    call: Annotated[Call[NewUserBody], json_body(NewUserBody)],
 ) -> Response:
     """Add a user."""
     body = call.body
@@ -203,29 +208,29 @@ async def add_user(
 
     async def act() -> Response:
         hashed = None if body.password is None else await authenticator_of(request).passwords.hash(body.password)
-        user = await here.services.users.add(
+        user = await state.services.users.add(
             body.name,
             body.roles,
             groups=body.groups,
             workflows=body.workflows,
             account=body.account,
             password_hash=hashed,
-            by=who.name,
+            by=principal.name,
         )
         return reply(user, 201)
 
     async def again(_: str | None) -> Response:
-        return reply(await _user(here, body.name), 201)
+        return reply(await _user(state, body.name), 201)
 
-    return await execute_once(here, _without_password(call), act, again)
+    return await execute_once(state, _without_password(call), act, again)
 
 
 @router.patch("/users/{name}", responses=responses_of(UserInfo, *WRITE_ERRORS, e.UserNotFoundError))
 async def change_user(
     name: str,
     request: Request,
-    here: Here,
-    who: Keeper,
+    state: RequestState,
+    principal: UserAdmin,
     call: Annotated[Call[ChangeUserBody], json_body(ChangeUserBody)],
 ) -> Response:
     """Change the roles, groups, workflows or password of a user, or disable or enable the user, effective at once."""
@@ -233,7 +238,7 @@ async def change_user(
 
     async def act() -> Response:
         hashed = None if body.password is None else await authenticator_of(request).passwords.hash(body.password)
-        user = await here.services.users.change(
+        user = await state.services.users.change(
             name,
             roles=body.roles,
             account=body.account,
@@ -242,20 +247,20 @@ async def change_user(
             all_workflows=body.all_workflows,
             password_hash=hashed,
             disabled=body.disabled,
-            by=who.name,
+            by=principal.name,
             keep_an_admin=True,
         )
         authenticator_of(request).notify_rights_changed()
-        return reply(await here.services.open_requests.with_stranded(user))
+        return reply(await state.services.open_requests.with_stranded(user))
 
     async def again(_: str | None) -> Response:
-        return reply(await here.services.open_requests.with_stranded(await _user(here, name)))
+        return reply(await state.services.open_requests.with_stranded(await _user(state, name)))
 
-    return await execute_once(here, _without_password(call), act, again)
+    return await execute_once(state, _without_password(call), act, again)
 
 
-async def _user(here: ScopedState, name: str) -> UserInfo:
-    user = await here.services.users.find(name)
+async def _user(state: ScopedState, name: str) -> UserInfo:
+    user = await state.services.users.find(name)
     if user is None:
         raise e.UserNotFoundError(name[:40])
     return user
@@ -271,26 +276,26 @@ def _without_password(call: Call[B]) -> Call[B]:
 
 @router.get("/tokens", responses=responses_of(Page[TokenInfo], *READ_ERRORS))
 async def list_tokens(
-    here: Here,
-    who: Anybody,
+    state: RequestState,
+    principal: AnyUser,
     user: Annotated[str | None, Query(max_length=limits.NAME_CHARACTERS)] = None,
     everybody: bool = False,
 ) -> Response:
     """List your tokens, oldest first. Admins can list the tokens of all users."""
-    if everybody or (user is not None and identity(user) != identity(who.name)):
-        who.check(Permission.PEOPLE)
-        found = await here.services.tokens.all(None if everybody else user)
+    if everybody or (user is not None and identity(user) != identity(principal.name)):
+        principal.check(Permission.PEOPLE)
+        found = await state.services.tokens.all(None if everybody else user)
     else:
-        found = await own_tokens(here)
+        found = await own_tokens(state)
     return reply_items(found)
 
 
-async def own_tokens(here: ScopedState) -> list[TokenInfo]:
+async def own_tokens(state: ScopedState) -> list[TokenInfo]:
     """The tokens of a principal's person; of a token that is limited to some workflows, that token alone."""
-    who, found = here.who, await here.services.tokens.all(here.who.name)
-    if who.workflows is None or who.session is not None:
+    principal, found = state.principal, await state.services.tokens.all(state.principal.name)
+    if principal.workflows is None or principal.session is not None:
         return found
-    return [token for token in found if who.via == f"token {token.id}"]
+    return [token for token in found if principal.via == f"token {token.id}"]
 
 
 @router.post(
@@ -298,24 +303,26 @@ async def own_tokens(here: ScopedState) -> list[TokenInfo]:
     status_code=201,
     responses=responses_of(NewToken, *WRITE_ERRORS, e.InvalidNameError, e.UserNotFoundError, status=201),
 )
-async def add_token(here: Here, who: Anybody, call: Annotated[Call[NewTokenBody], json_body(NewTokenBody)]) -> Response:
+async def add_token(
+    state: RequestState, principal: AnyUser, call: Annotated[Call[NewTokenBody], json_body(NewTokenBody)]
+) -> Response:
     """Create a token for yourself, with your roles or fewer. Admins can create tokens for other users.
 
     This needs a browser session or the token of an admin. Only this response contains the secret; a repeated request
     with the same Idempotency-Key does not return it.
     """
     body = call.body
-    check_new_token(who, body)
+    check_new_token(principal, body)
     secrets: list[str] = []
 
     async def act() -> Response:
-        token, secret = await here.services.tokens.add(
-            body.user or who.name,
+        token, secret = await state.services.tokens.add(
+            body.user or principal.name,
             body.label,
-            body.roles or tuple(who.roles),
+            body.roles or tuple(principal.roles),
             workflows=body.workflows,
             expires_at=body.expires_at,
-            by=who.name,
+            by=principal.name,
         )
         secrets.append(secret)
         return reply(NewToken(**dict(token)), 201)
@@ -325,47 +332,47 @@ async def add_token(here: Here, who: Anybody, call: Annotated[Call[NewTokenBody]
             call.key or "", "already created a token, but the response was lost; revoke that token"
         )
 
-    answered = await execute_once(here, call, act, again)
+    answered = await execute_once(state, call, act, again)
     if secrets:
         made = NewToken.model_validate_json(bytes(answered.body))
         return reply(made.model_copy(update={"secret": secrets[0]}), 201)
     return answered
 
 
-def check_new_token(who: Principal, body: NewTokenBody) -> None:
+def check_new_token(principal: Principal, body: NewTokenBody) -> None:
     """Refuse a token with more rights than those of whoever makes it.
 
     Raises:
         NotPermittedError: it would have more.
     """
-    is_own = body.user is None or identity(body.user) == identity(who.name)
+    is_own = body.user is None or identity(body.user) == identity(principal.name)
     if is_own:
-        who.check_session("create a token", "sign in and create it under Settings, or use an admin's token")
+        principal.check_session("create a token", "sign in and create it under Settings, or use an admin's token")
     if not is_own:
-        who.check(Permission.PEOPLE)
+        principal.check(Permission.PEOPLE)
     roles = {Role(name) for name in body.roles or ()}
-    if is_own and not roles <= who.roles:
-        raise e.NotPermittedError(who.name, "create a token with roles that they do not have")
+    if is_own and not roles <= principal.roles:
+        raise e.NotPermittedError(principal.name, "create a token with roles that they do not have")
     if not is_own and (body.roles is None or Role.APPROVER in roles):
         raise e.NotPermittedError(
-            who.name,
+            principal.name,
             "create a token that votes for another person",
             "choose roles without approver, or ask that person to create it",
         )
-    if who.workflows is not None and not set(body.workflows or who.workflows) <= who.workflows:
-        raise e.NotPermittedError(who.name, "create a token for workflows that they cannot use")
+    if principal.workflows is not None and not set(body.workflows or principal.workflows) <= principal.workflows:
+        raise e.NotPermittedError(principal.name, "create a token for workflows that they cannot use")
 
 
 @router.delete(
     "/tokens/{token_id}", status_code=204, responses=responses_of(None, *READ_ERRORS, e.TokenNotFoundError, status=204)
 )
-async def revoke_token(token_id: str, request: Request, here: Here, who: Anybody) -> Response:
+async def revoke_token(token_id: str, request: Request, state: RequestState, principal: AnyUser) -> Response:
     """Revoke one of your tokens. Admins can revoke the tokens of all users."""
-    is_own = any(token.id == token_id for token in await own_tokens(here))
-    if not is_own and not who.may(Permission.PEOPLE):
+    is_own = any(token.id == token_id for token in await own_tokens(state))
+    if not is_own and not principal.may(Permission.PEOPLE):
         raise e.TokenNotFoundError(token_id[:40])
-    with acting_as(who):
-        await here.services.tokens.revoke(token_id, by=who.name)
+    with acting_as(principal):
+        await state.services.tokens.revoke(token_id, by=principal.name)
     authenticator_of(request).notify_rights_changed()
     return Response(status_code=204)
 
@@ -375,8 +382,8 @@ async def revoke_token(token_id: str, request: Request, here: Here, who: Anybody
 
 @router.get("/audit", responses=responses_of(Page[AuditEntry], *READ_ERRORS))
 async def list_audit(
-    here: Here,
-    who: Auditor,
+    state: RequestState,
+    principal: Auditor,
     by: Annotated[str | None, Query(max_length=limits.NAME_CHARACTERS)] = None,
     run: Annotated[str | None, Query(max_length=limits.ID_CHARACTERS)] = None,
     request: Annotated[str | None, Query(max_length=limits.ID_CHARACTERS)] = None,
@@ -386,12 +393,12 @@ async def list_audit(
     limit: Annotated[int, Query(ge=1, le=limits.PAGE_SIZE)] = limits.PAGE_SIZE_DEFAULT,
 ) -> Response:
     """List the audit log, newest first. ``nextCursor`` is the ``before`` of the next page."""
-    entries, following = await read_audit(here, by=by, run=run, request=request, before=before, limit=limit)
+    entries, following = await read_audit(state, by=by, run=run, request=request, before=before, limit=limit)
     return reply_items(entries, None if following is None else str(following))
 
 
 async def read_audit(
-    here: ScopedState,
+    state: ScopedState,
     *,
     by: str | None = None,
     run: str | None = None,
@@ -403,9 +410,9 @@ async def read_audit(
 
     A principal that sees some workflows only sees what was done to runs of those.
     """
-    workflows = here.who.workflows
+    workflows = state.principal.workflows
     try:
-        entries = await here.services.audit_log.entries(
+        entries = await state.services.audit_log.entries(
             by=by, run=run, request=request, workflows=workflows, before=before, limit=limit
         )
     except e.AmbiguousRunIdError:
@@ -422,13 +429,13 @@ def _clean(entry: AuditEntry) -> AuditEntry:
 
 @router.get("/audit/decisions", responses=responses_of(Page[Decision], *READ_ERRORS, e.InvalidOptionError))
 async def list_decisions(
-    here: Here,
-    who: Auditor,
+    state: RequestState,
+    principal: Auditor,
     since: Annotated[GivenInstant | None, Query(description="Only from this time on.")] = None,
     until: Annotated[GivenInstant | None, Query(description="Only before this time.")] = None,
 ) -> Response:
     """Export the requests that were decided in a period, with question, payloads and voters, oldest first."""
-    found = here.services.audit_log.export_decisions(since, until, who.workflows)
+    found = state.services.audit_log.export_decisions(since, until, principal.workflows)
 
     async def chunks() -> AsyncIterator[bytes]:
         yield b'{"items":['
@@ -444,8 +451,8 @@ async def list_decisions(
 
 @router.get("/audit/verify", responses=responses_of(AuditCheck, *READ_ERRORS, e.InvalidOptionError))
 async def verify_audit(
-    here: Here,
-    who: Auditor,
+    state: RequestState,
+    principal: Auditor,
     head: Annotated[str | None, Query(max_length=100, description="``NUMBER:HASH`` from an earlier check.")] = None,
 ) -> Response:
     """Check that no record of the audit log was changed or removed."""
@@ -455,6 +462,6 @@ async def verify_audit(
         if not (number.isdecimal() and number.isascii() and len(number) < 16 and hashed):
             raise e.InvalidOptionError("head", "must be NUMBER:HASH from an earlier check")
         noted = int(number), hashed
-    newest = await here.services.audit_log.head()
-    broken = await here.services.audit_log.verify(noted)
+    newest = await state.services.audit_log.head()
+    broken = await state.services.audit_log.verify(noted)
     return reply(AuditCheck(ok=broken is None, broken=broken, number=newest[0], hash=newest[1]))

@@ -38,7 +38,7 @@ from osprotocol.server.inbound.events import (
 )
 from osprotocol.server.routes import api_router
 from osprotocol.server.signatures import check_signature
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 from osprotocol.workflow import find_workflow
 
 T = TypeVar("T")
@@ -78,10 +78,10 @@ class _Delivery(NamedTuple):
     dependencies=[allow(Permission.PUBLIC)],
     responses=responses_of(Received, e.ReceiverNotFoundError, e.InvalidSignatureError, e.InvalidValueError),
 )
-async def receive_webhook(name: str, here: Here, request: Request, envelope: Envelope = False) -> Response:
+async def receive_webhook(name: str, state: RequestState, request: Request, envelope: Envelope = False) -> Response:
     """Receive JSON or a form from another service, signed with the receiver's secret. A repeat counts once."""
-    receiver, body, headers = await here.services.receivers.find(name), await request.body(), request.headers
-    now_s = here.services.clock.now() // US_PER_S
+    receiver, body, headers = await state.services.receivers.find(name), await request.body(), request.headers
+    now_s = state.services.clock.now() // US_PER_S
     check = partial(check_signature, receiver.scheme, receiver.secret, headers, body, now_s)
     signed_id = await _convert(len(body), check)
     value = await _read(request)
@@ -90,8 +90,8 @@ async def receive_webhook(name: str, here: Here, request: Request, envelope: Env
     id = (event_id(headers, None) if receiver.scheme == "github" else None) or signed_id
     delivery = _Delivery(id, event_name(headers, value), value, envelope, len(body))
     if receiver.workflow is None:
-        return acknowledgement(request, await _send(here, receiver, delivery, signed_id))
-    return acknowledgement(request, await _start(here, receiver, receiver.workflow, delivery, signed_id))
+        return acknowledgement(request, await _send(state, receiver, delivery, signed_id))
+    return acknowledgement(request, await _start(state, receiver, receiver.workflow, delivery, signed_id))
 
 
 @router.post(
@@ -102,13 +102,13 @@ async def receive_webhook(name: str, here: Here, request: Request, envelope: Env
 async def receive_callback(
     key: str,
     name: str,
-    here: Here,
+    state: RequestState,
     request: Request,
     token: Annotated[str, Query(description="The token in the URL.")] = "",
     envelope: Envelope = False,
 ) -> Response:
     """Receive JSON or a form at the ``callback_url`` of a step. A repeat counts once."""
-    if not await is_callback_token(here.services, key, name, token):
+    if not await is_callback_token(state.services, key, name, token):
         raise e.InvalidSignatureError("the URL was not created by a step")
     body, value = await request.body(), await _read(request)
     if (response := handshake_response(request, value)) is not None:
@@ -116,7 +116,7 @@ async def receive_callback(
     id = event_id(request.headers, value) or hashlib.sha256(body).hexdigest()
     delivery = _Delivery(id, event_name(request.headers, value), value, envelope, len(body))
     message = await _convert(len(body), partial(message_of, name, delivery.value, key, f"{key}/{id}", "callback-url"))
-    return acknowledgement(request, Received(runs=await here.unscoped.engine.send(message._replace(is_shared=False))))
+    return acknowledgement(request, Received(runs=await state.unscoped.engine.send(message._replace(is_shared=False))))
 
 
 async def _read(request: Request) -> Any:
@@ -129,49 +129,49 @@ async def _convert(size: int, job: Callable[[], T]) -> T:
     return await asyncio.to_thread(job) if size > limits.PAYLOAD_BYTES else job()
 
 
-async def _send(here: ScopedState, receiver: Receiver, delivery: _Delivery, signed_id: str) -> Received:
+async def _send(state: ScopedState, receiver: Receiver, delivery: _Delivery, signed_id: str) -> Received:
     key = value_at(delivery.body, receiver.key_path) if receiver.key_path is not None else ""
     if key is None:
-        return await _skip(here, receiver, delivery, f"the body has no value at {receiver.key_path}")
+        return await _skip(state, receiver, delivery, f"the body has no value at {receiver.key_path}")
     compose = partial(message_of, receiver.name, delivery.value, str(key), signed_id, f"webhook:{receiver.name}")
-    return Received(runs=await here.unscoped.engine.send(await _convert(delivery.size, compose)))
+    return Received(runs=await state.unscoped.engine.send(await _convert(delivery.size, compose)))
 
 
-async def _start(here: ScopedState, receiver: Receiver, name: str, delivery: _Delivery, signed_id: str) -> Received:
+async def _start(state: ScopedState, receiver: Receiver, name: str, delivery: _Delivery, signed_id: str) -> Received:
     workflow, key = find_workflow(name), f"{receiver.name}/{signed_id}"
     if len(key) > limits.IDEMPOTENCY_KEY_CHARACTERS:
         key = f"{receiver.name}/{hashlib.sha256(signed_id.encode()).hexdigest()}"
     labels = {"webhook": receiver.name, "delivery": delivery.id[: limits.LABEL_VALUE_CHARACTERS]}
-    if await _has_run(here, name, key, None if delivery.id == signed_id else labels):
+    if await _has_run(state, name, key, None if delivery.id == signed_id else labels):
         return Received(runs=0)
     try:
         data = await _convert(delivery.size, partial(workflow.parameters.dump, (delivery.value,), {}))
     except e.InvalidValueError as error:
-        return await _skip(here, receiver, delivery, describe(error))
+        return await _skip(state, receiver, delivery, describe(error))
     labels |= {} if delivery.event is None else {"event": delivery.event}
     # A label that the workflow sets itself keeps its value.
     labels = {
         label: text for label, text in labels.items() if label == "webhook" or label not in workflow.options.labels
     }
     try:
-        await here.unscoped.engine.start(workflow, data, RunOptions(idempotency_key=key, labels=labels))
+        await state.unscoped.engine.start(workflow, data, RunOptions(idempotency_key=key, labels=labels))
     except e.IdempotencyConflictError:  # a repeat with another body has arrived at the same time
         return Received(runs=0)
     return Received(runs=1)
 
 
-async def _has_run(here: ScopedState, workflow: str, key: str, labels: dict[str, str] | None) -> bool:
+async def _has_run(state: ScopedState, workflow: str, key: str, labels: dict[str, str] | None) -> bool:
     """Return whether a delivery has started a run: by its signed id, or by the labels with GitHub's unsigned one."""
     try:
-        await here.unscoped.engine.find(derived_id(workflow, key))
+        await state.unscoped.engine.find(derived_id(workflow, key))
     except e.RunNotFoundError:
-        return labels is not None and bool((await here.unscoped.client.runs(label=labels, limit=1)).items)
+        return labels is not None and bool((await state.unscoped.client.runs(label=labels, limit=1)).items)
     return True
 
 
-async def _skip(here: ScopedState, receiver: Receiver, delivery: _Delivery, reason: str) -> Skipped:
+async def _skip(state: ScopedState, receiver: Receiver, delivery: _Delivery, reason: str) -> Skipped:
     """Acknowledge an event that does not fit, and record it. Its id stays unused, so it can be sent again."""
-    await here.services.receivers.record_skipped(receiver.name, delivery.id, delivery.event, reason)
+    await state.services.receivers.record_skipped(receiver.name, delivery.id, delivery.event, reason)
     _log.warning(
         "receiver %s skipped delivery %r of event %r: %s. Its body is not stored; "
         "if you want it, correct the workflow or the receiver, and resend it from the service",

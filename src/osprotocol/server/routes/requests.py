@@ -51,7 +51,7 @@ from osprotocol.server.http.openapi import (
 )
 from osprotocol.server.http.responses import Call, execute_once, json_body, reply, reply_items, reply_whole_items
 from osprotocol.server.routes import api_router
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 
 router = api_router("requests")
 
@@ -79,8 +79,8 @@ _OPEN: dict[str, bool | None] = {"true": True, "false": False, "all": None}
 
 @router.get("/requests", responses=responses_of(Page[Request], *READ_ERRORS, e.InvalidOptionError))
 async def list_inbox(
-    here: Here,
-    who: Reader,
+    state: RequestState,
+    principal: Reader,
     open: Annotated[
         Literal["true", "false", "all"],
         Query(description="``true`` for open requests, ``false`` for closed ones, ``all`` for both."),
@@ -96,17 +96,17 @@ async def list_inbox(
     cursor: Annotated[str | None, Query(description="``nextCursor`` of the previous page.")] = None,
 ) -> Response:
     """List requests, oldest first."""
-    if person is not None and identity(person) != identity(who.name):
-        who.check(Permission.AUDIT)  # it tells who is in which group
-    chosen = RequestFilter(_OPEN[open], who.name if mine else person, kind, run)
-    page = await here.engine.requests(chosen, limit, cursor)
-    return reply_whole_items(here.engine, page.items, page.next_cursor)
+    if person is not None and identity(person) != identity(principal.name):
+        principal.check(Permission.AUDIT)  # it tells who is in which group
+    chosen = RequestFilter(_OPEN[open], principal.name if mine else person, kind, run)
+    page = await state.engine.requests(chosen, limit, cursor)
+    return reply_whole_items(state.engine, page.items, page.next_cursor)
 
 
 @router.get("/requests/{request_id}", responses=responses_of(Request, *REQUEST_LOOKUP_ERRORS))
-async def get_request(request_id: str, here: Here, who: Reader) -> Response:
+async def get_request(request_id: str, state: RequestState, principal: Reader) -> Response:
     """Get a request. The first characters of its id are enough if they are unique."""
-    request = await here.engine.whole(await here.engine.find_request(request_id))
+    request = await state.engine.whole(await state.engine.find_request(request_id))
     if not request._annex:
         return reply(request)
     name = "payload" if request.kind == "approval" else "answer"
@@ -119,21 +119,21 @@ async def get_request(request_id: str, here: Here, who: Reader) -> Response:
     response_class=Response,
     responses=responses_of(None, *REQUEST_LOOKUP_ERRORS, e.AttachmentNotFoundError, kind=UNKNOWN_TYPE),
 )
-async def get_file(request_id: str, sha256: str, here: Here, who: Reader) -> Response:
+async def get_file(request_id: str, sha256: str, state: RequestState, principal: Reader) -> Response:
     """Download a file in the payload of a request, by its ``sha256``. Viewers may not."""
-    return await file_response(here, request_id, sha256)
+    return await file_response(state, request_id, sha256)
 
 
 # --------------------------------------------------------------------- answering
 
 
-def _answering(here: ScopedState, request: Request) -> _responder.Responder:
+def _answering(state: ScopedState, request: Request) -> _responder.Responder:
     """What takes the answers to a request that this person has found, without reading its run again."""
-    return _responder.Responder(here.engine, request.run_id)
+    return _responder.Responder(state.engine, request.run_id)
 
 
 async def vote(
-    here: ScopedState, request: Request, approved: bool, body: VoteBody, *, is_named: bool = True
+    state: ScopedState, request: Request, approved: bool, body: VoteBody, *, is_named: bool = True
 ) -> Request:
     """One person's yes or no, with everything that is checked before it counts.
 
@@ -143,7 +143,7 @@ async def vote(
         RequestError: the vote does not count, and why.
     """
     value = body.value if isinstance(body, ApproveBody) else None
-    person, responder = here.who.name, _answering(here, request)
+    person, responder = state.principal.name, _answering(state, request)
     request_id = request.id if is_named or not is_interrupt(request) else None
     return await responder.vote(approved, body.reason, request_id, person, body.seen, body.channel, value)
 
@@ -151,53 +151,53 @@ async def vote(
 Act = Callable[[Request], Awaitable[Request]]
 
 
-async def _answered(here: ScopedState, call: Call[Any], request_id: str, act: Act) -> Response:
-    request = await here.engine.find_request(request_id)
+async def _answered(state: ScopedState, call: Call[Any], request_id: str, act: Act) -> Response:
+    request = await state.engine.find_request(request_id)
 
     async def answer() -> Response:
         return reply(await act(request))
 
     async def again(_: str | None) -> Response:
-        return reply(await here.engine.whole(await here.engine.find_request(request.id)))
+        return reply(await state.engine.whole(await state.engine.find_request(request.id)))
 
-    return await execute_once(here, call, answer, again)
+    return await execute_once(state, call, answer, again)
 
 
 async def _answered_on_run(
-    here: ScopedState, call: Call[Any], run_id: str, kinds: tuple[str, ...], act: Act, value: object = None
+    state: ScopedState, call: Call[Any], run_id: str, kinds: tuple[str, ...], act: Act, value: object = None
 ) -> Response:
     """As `_answered`, for the only open request of these kinds of a run."""
-    run_id = (await here.engine.get(run_id)).run_id
+    run_id = (await state.engine.get(run_id)).run_id
 
     async def answer() -> Response:
         try:
-            request = await _only_open(here, run_id, kinds, value)
+            request = await _only_open(state, run_id, kinds, value)
         except successors.REJECTIONS as error:
-            await successors.add_successor_note(here.unscoped.engine.readers, error)
+            await successors.add_successor_note(state.unscoped.engine.readers, error)
             raise
         return reply(await act(request))
 
     async def again(_: str | None) -> Response:
         own = [
             one
-            for one in await _asked(here, run_id, kinds)
-            if here.who.name in [told.by for told in one.responses] + [told.by for told in one.delegations]
+            for one in await _asked(state, run_id, kinds)
+            if state.principal.name in [told.by for told in one.responses] + [told.by for told in one.delegations]
         ]
         if not own:
             raise e.RequestNotFoundError(run_id, "", kinds[0])
-        return reply(await here.engine.whole(own[-1]))
+        return reply(await state.engine.whole(own[-1]))
 
-    return await execute_once(here, call, answer, again)
+    return await execute_once(state, call, answer, again)
 
 
-async def _asked(here: ScopedState, run_id: str, kinds: tuple[str, ...]) -> list[Request]:
+async def _asked(state: ScopedState, run_id: str, kinds: tuple[str, ...]) -> list[Request]:
     """Every request of these kinds of a run, oldest first."""
-    engine, chosen = here.engine, RequestFilter(None, run_id=run_id)
+    engine, chosen = state.engine, RequestFilter(None, run_id=run_id)
     found = every(lambda cursor: engine.requests(chosen, limits.PAGE_SIZE, cursor))
     return [request async for request in found if counts_as(request, kinds)]
 
 
-async def _only_open(here: ScopedState, run_id: str, kinds: tuple[str, ...], value: object) -> Request:
+async def _only_open(state: ScopedState, run_id: str, kinds: tuple[str, ...], value: object) -> Request:
     """The only open request of these kinds of a run.
 
     Raises:
@@ -205,7 +205,7 @@ async def _only_open(here: ScopedState, run_id: str, kinds: tuple[str, ...], val
         InvalidTransitionError: the run has ended, and nobody had answered.
         AmbiguousRequestError, RequestNotFoundError: there are several, or there never was one.
     """
-    asked = await _asked(here, run_id, kinds)
+    asked = await _asked(state, run_id, kinds)
     found = open_requests_for(asked, kinds)
     if "attention" in kinds:
         meant = request_ids_meant_by(value, {one.id: one.payload for one in found})
@@ -214,7 +214,7 @@ async def _only_open(here: ScopedState, run_id: str, kinds: tuple[str, ...], val
         raise ambiguous_request_error(run_id, found, kinds)
     if found:
         return found[0]
-    status = (await here.engine.get(run_id)).status
+    status = (await state.engine.get(run_id)).status
     if asked:
         last = asked[-1]
         check_not_decided(run_id, status.is_final, last.id, last.status, [response.by for response in last.responses])
@@ -224,87 +224,87 @@ async def _only_open(here: ScopedState, run_id: str, kinds: tuple[str, ...], val
 
 
 @router.post("/requests/{request_id}/approve", responses=responses_of(Request, *_VOTING))
-async def approve_request(request_id: str, here: Here, who: Answerer, call: Approving) -> Response:
+async def approve_request(request_id: str, state: RequestState, principal: Answerer, call: Approving) -> Response:
     """Approve a request, or answer an interrupt with ``true``. The voter is the signed-in person."""
-    return await _answered(here, call, request_id, lambda found: vote(here, found, True, call.body))
+    return await _answered(state, call, request_id, lambda found: vote(state, found, True, call.body))
 
 
 @router.post("/requests/{request_id}/reject", responses=responses_of(Request, *_VOTING))
-async def reject_request(request_id: str, here: Here, who: Answerer, call: Rejecting) -> Response:
+async def reject_request(request_id: str, state: RequestState, principal: Answerer, call: Rejecting) -> Response:
     """Reject a request, or answer an interrupt with ``false``."""
-    return await _answered(here, call, request_id, lambda found: vote(here, found, False, call.body))
+    return await _answered(state, call, request_id, lambda found: vote(state, found, False, call.body))
 
 
-async def respond(here: ScopedState, request: Request, body: RespondBody) -> Request:
+async def respond(state: ScopedState, request: Request, body: RespondBody) -> Request:
     """One person's answer.
 
     Raises:
         NotPermittedError: that is not for them to answer. RequestError: it does not count, and why.
     """
-    here.who.check(permission_to_answer(request.kind))
-    return await _answering(here, request).respond(body.value, request.id, here.who.name, body.seen)
+    state.principal.check(permission_to_answer(request.kind))
+    return await _answering(state, request).respond(body.value, request.id, state.principal.name, body.seen)
 
 
 @router.post("/requests/{request_id}/respond", responses=responses_of(Request, *_VOTING))
-async def respond_to_request(request_id: str, here: Here, who: Responder, call: Answered) -> Response:
+async def respond_to_request(request_id: str, state: RequestState, principal: Responder, call: Answered) -> Response:
     """Answer an input or attention request. Attention needs the role operator."""
-    return await _answered(here, call, request_id, lambda found: respond(here, found, call.body))
+    return await _answered(state, call, request_id, lambda found: respond(state, found, call.body))
 
 
 @router.post("/runs/{run_id}/approve", responses=responses_of(Request, *_VOTING_ON_RUN))
-async def approve_run(run_id: str, here: Here, who: Answerer, call: Approving) -> Response:
+async def approve_run(run_id: str, state: RequestState, principal: Answerer, call: Approving) -> Response:
     """Approve the only open approval of a run, or else its only open interrupt."""
     return await _answered_on_run(
-        here, call, run_id, ("approval",), lambda request: vote(here, request, True, call.body, is_named=False)
+        state, call, run_id, ("approval",), lambda request: vote(state, request, True, call.body, is_named=False)
     )
 
 
 @router.post("/runs/{run_id}/reject", responses=responses_of(Request, *_VOTING_ON_RUN))
-async def reject_run(run_id: str, here: Here, who: Answerer, call: Rejecting) -> Response:
+async def reject_run(run_id: str, state: RequestState, principal: Answerer, call: Rejecting) -> Response:
     """Reject the only open approval of a run, or else its only open interrupt."""
     return await _answered_on_run(
-        here, call, run_id, ("approval",), lambda request: vote(here, request, False, call.body, is_named=False)
+        state, call, run_id, ("approval",), lambda request: vote(state, request, False, call.body, is_named=False)
     )
 
 
 @router.post("/runs/{run_id}/respond", responses=responses_of(Request, *_VOTING_ON_RUN))
-async def respond_to_run(run_id: str, here: Here, who: Responder, call: Answered) -> Response:
+async def respond_to_run(run_id: str, state: RequestState, principal: Responder, call: Answered) -> Response:
     """Answer the only open input or attention request of a run."""
     return await _answered_on_run(
-        here, call, run_id, ("input", "attention"), lambda request: respond(here, request, call.body), call.body.value
+        state, call, run_id, ("input", "attention"), lambda request: respond(state, request, call.body), call.body.value
     )
 
 
-async def hand_on(here: ScopedState, request: Request, body: DelegateBody) -> Request:
+async def hand_on(state: ScopedState, request: Request, body: DelegateBody) -> Request:
     """Let another person answer in somebody's place.
 
     Raises:
         UserNotFoundError, InvalidOptionError, RequestError: it is not possible, and why.
     """
-    return await _answering(here, request).delegate(body.to, body.reason, request.id, here.who.name)
+    return await _answering(state, request).delegate(body.to, body.reason, request.id, state.principal.name)
 
 
 @router.post("/requests/{request_id}/delegate", responses=responses_of(Request, *_DELEGATING, *REQUEST_LOOKUP_ERRORS))
-async def delegate_request(request_id: str, here: Here, who: Answerer, call: Delegating) -> Response:
+async def delegate_request(request_id: str, state: RequestState, principal: Answerer, call: Delegating) -> Response:
     """Let another person answer a request in your place. You can still answer it until that person does."""
-    return await _answered(here, call, request_id, lambda found: hand_on(here, found, call.body))
+    return await _answered(state, call, request_id, lambda found: hand_on(state, found, call.body))
 
 
 @router.post(
     "/runs/{run_id}/delegate",
     responses=responses_of(Request, *_DELEGATING, *RUN_LOOKUP_ERRORS, e.AmbiguousRequestError),
 )
-async def delegate_run(run_id: str, here: Here, who: Answerer, call: Delegating) -> Response:
+async def delegate_run(run_id: str, state: RequestState, principal: Answerer, call: Delegating) -> Response:
     """Let another person answer the only open approval or input of a run in your place."""
     return await _answered_on_run(
-        here, call, run_id, ("approval", "input"), lambda request: hand_on(here, request, call.body)
+        state, call, run_id, ("approval", "input"), lambda request: hand_on(state, request, call.body)
     )
 
 
 @router.post("/requests/reassign", responses=responses_of(Page[Reassignment], *_DELEGATING, *REQUEST_LOOKUP_ERRORS))
 async def reassign_requests(
-    here: Here,
-    who: Annotated[Principal, allow(Permission.PEOPLE)],
+    state: RequestState,
+    principal: Annotated[Principal, allow(Permission.PEOPLE)],
     call: Annotated[Call[ReassignBody], json_body(ReassignBody)],
 ) -> Response:
     """Give the open requests of one person to another. With ``requestId``, a refusal is an error."""
@@ -312,12 +312,14 @@ async def reassign_requests(
 
     async def act() -> Response:
         return reply_items(
-            await here.services.reassignment.reassign(body.from_, body.to, body.request_id, body.reason, by=who.name)
+            await state.services.reassignment.reassign(
+                body.from_, body.to, body.request_id, body.reason, by=principal.name
+            )
         )
 
     async def again(_: str | None) -> Response:
         chosen = RequestFilter(person=body.to)
-        theirs = every(lambda cursor: here.engine.requests(chosen, limits.PAGE_SIZE, cursor))
+        theirs = every(lambda cursor: state.engine.requests(chosen, limits.PAGE_SIZE, cursor))
         return reply_items(
             [
                 Reassignment(request_id=one.id, workflow=one.workflow, outcome="reassigned")
@@ -327,7 +329,7 @@ async def reassign_requests(
             ]
         )
 
-    return await execute_once(here, call, act, again)
+    return await execute_once(state, call, act, again)
 
 
 # ------------------------------------------------------------------------- gates
@@ -340,22 +342,22 @@ async def reassign_requests(
 )
 async def put_gate(
     run_id: str,
-    here: Here,
-    who: Annotated[Principal, allow(Permission.STEER)],
+    state: RequestState,
+    principal: Annotated[Principal, allow(Permission.STEER)],
     call: Annotated[Call[GateBody], json_body(GateBody)],
 ) -> Response:
     """Put a gate on a run: it stops before its next step until people answer."""
-    execution, command = await here.client.get(run_id), _gate_command(call.body)
+    execution, command = await state.client.get(run_id), _gate_command(call.body)
 
     async def act() -> Response:
-        return _made((await here.engine.execute(execution.id, command)).reply)
+        return _made((await state.engine.execute(execution.id, command)).reply)
 
     async def again(_: str | None) -> Response:
-        page = await here.engine.requests(RequestFilter(None, run_id=execution.id), limits.PAGE_SIZE, None)
+        page = await state.engine.requests(RequestFilter(None, run_id=execution.id), limits.PAGE_SIZE, None)
         mine = [one for one in page.items if one.gate and one.digest == command.digest]
         return _made((mine or page.items)[-1])
 
-    return await execute_once(here, call, act, again)
+    return await execute_once(state, call, act, again)
 
 
 def _made(request: Request) -> Response:

@@ -53,13 +53,13 @@ from osprotocol.server.http.responses import (
 )
 from osprotocol.server.query_parameters import check_one_workflow
 from osprotocol.server.routes import api_router
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 from osprotocol.workflow import Workflow, known_workflows
 
 router = api_router("runs")
 
 Reader = Annotated[Principal, allow(Permission.READ)]
-Steerer = Annotated[Principal, allow(Permission.STEER)]
+Operator = Annotated[Principal, allow(Permission.STEER)]
 Limit = Annotated[int, Query(ge=1, le=limits.PAGE_SIZE)]
 _CALLBACKS_S = 1.0
 
@@ -84,23 +84,23 @@ def _as_calling_run(request: Request) -> Iterator[None]:
 )  # fmt: skip
 async def start_run(
     request: Request,
-    here: Here,
-    who: Annotated[Principal, allow(Permission.START)],
+    state: RequestState,
+    principal: Annotated[Principal, allow(Permission.START)],
     call: Annotated[Call[StartBody], json_body(StartBody)],
 ) -> Response:
     """Start a run. Returns 200 if the run of ``options.idempotencyKey`` already exists."""
-    body, engine = call.body, here.engine
-    known = find_startable(here, body.workflow)
+    body, engine = call.body, state.engine
+    known = find_startable(state, body.workflow)
     body = translate_start(request, known.parameters, body)
     data = known.parameters.dump_given(body.input)
 
     async def act() -> Response:
-        is_known = await _exists(here, body)
+        is_known = await _exists(state, body)
         update = await engine.start(known, data, body.options)
-        return await _told(here, update, 200 if is_known or update.read().origin is not None else 201)
+        return await _told(state, update, 200 if is_known or update.read().origin is not None else 201)
 
     with _as_calling_run(request):
-        return await execute_once(here, call, act, lambda run_id: _now(here, run_id or "", 201))
+        return await execute_once(state, call, act, lambda run_id: _now(state, run_id or "", 201))
 
 
 @router.post(
@@ -108,48 +108,48 @@ async def start_run(
 )
 async def start_many_runs(
     request: Request,
-    here: Here,
-    who: Annotated[Principal, allow(Permission.START)],
+    state: RequestState,
+    principal: Annotated[Principal, allow(Permission.START)],
     call: Annotated[Call[StartManyBody], json_body(StartManyBody)],
 ) -> Response:
     """Start one run for each input. All inputs are checked first. You can repeat an interrupted request."""
     body = call.body
-    known = find_startable(here, body.workflow)
+    known = find_startable(state, body.workflow)
     data = [known.parameters.dump_given(one) for one in body.inputs]
 
     async def act() -> Response:
-        return reply(RunIds(run_ids=tuple(await here.engine.start_many(known, data, body.options, body.first))))
+        return reply(RunIds(run_ids=tuple(await state.engine.start_many(known, data, body.options, body.first))))
 
     with _as_calling_run(request):
-        return await execute_once(here, call, act, lambda _: act())
+        return await execute_once(state, call, act, lambda _: act())
 
 
-def find_startable(here: ScopedState, name: str) -> Workflow[..., Any]:
+def find_startable(state: ScopedState, name: str) -> Workflow[..., Any]:
     """The workflow that somebody wants to start.
 
     Raises:
         UnknownWorkflowError: there is none of that name, or none for this principal.
     """
-    here.engine._catalog().require(name)
+    state.engine._catalog().require(name)
     return known_workflows()[name]
 
 
-async def _exists(here: ScopedState, body: StartBody) -> bool:
+async def _exists(state: ScopedState, body: StartBody) -> bool:
     if body.options is None or body.options.idempotency_key is None:
         return False
     try:
-        await here.engine.get(derived_id(body.workflow, body.options.idempotency_key))
+        await state.engine.get(derived_id(body.workflow, body.options.idempotency_key))
     except e.RunNotFoundError:
         return False
     return True
 
 
-async def _told(here: ScopedState, update: Update, status: int = 200) -> Response:
-    return reply(await detail_of(here.engine, update), status, f"/runs/{update.run_id}" if status == 201 else None)
+async def _told(state: ScopedState, update: Update, status: int = 200) -> Response:
+    return reply(await detail_of(state.engine, update), status, f"/runs/{update.run_id}" if status == 201 else None)
 
 
-async def _now(here: ScopedState, run_id: str, status: int = 200) -> Response:
-    return await _told(here, await here.engine.get(run_id), status)
+async def _now(state: ScopedState, run_id: str, status: int = 200) -> Response:
+    return await _told(state, await state.engine.get(run_id), status)
 
 
 def _day_as_instant(text: str) -> str:
@@ -200,26 +200,26 @@ Chosen = Annotated[Filter, Depends(_chosen)]
 
 @router.get("/runs", responses=responses_of(Page[RunSnapshot], *READ_ERRORS, e.InvalidOptionError))
 async def list_all_runs(
-    here: Here,
-    who: Reader,
+    state: RequestState,
+    principal: Reader,
     chosen: Chosen,
     limit: Limit = limits.PAGE_SIZE_DEFAULT,
     cursor: Annotated[str | None, Query(description="``nextCursor`` of the previous page.")] = None,
 ) -> Response:
     """List runs, newest first."""
-    page = await here.engine.list_runs(chosen, limit, cursor)
+    page = await state.engine.list_runs(chosen, limit, cursor)
     return reply_items(page.items, page.next_cursor)
 
 
 @router.get("/runs/{run_id}", responses=responses_of(RunDetail, *RUN_LOOKUP_ERRORS))
-async def get_run(run_id: str, here: Here, who: Reader) -> Response:
+async def get_run(run_id: str, state: RequestState, principal: Reader) -> Response:
     """Get a run. The first characters of its id are enough if they are unique."""
-    update = await here.engine.get(run_id)
+    update = await state.engine.get(run_id)
     if update.status.is_final:  # its result is told after its callbacks, unless one of them is slow
         with suppress(TimeoutError):
             async with asyncio.timeout(_CALLBACKS_S):
-                await here.engine.settled(update.run_id)
-    return await _told(here, update)
+                await state.engine.settled(update.run_id)
+    return await _told(state, update)
 
 
 @router.delete(
@@ -227,30 +227,32 @@ async def get_run(run_id: str, here: Here, who: Reader) -> Response:
     status_code=204,
     responses=responses_of(None, *RUN_LOOKUP_ERRORS, e.InvalidTransitionError, status=204),
 )
-async def delete_run(run_id: str, here: Here, who: Annotated[Principal, allow(Permission.DELETE)]) -> Response:
+async def delete_run(
+    run_id: str, state: RequestState, principal: Annotated[Principal, allow(Permission.DELETE)]
+) -> Response:
     """Delete a final run and its children."""
-    update = await here.engine.get(run_id)
-    with acting_as(who):
-        await here.client.delete(update.run_id)
+    update = await state.engine.get(run_id)
+    with acting_as(principal):
+        await state.client.delete(update.run_id)
     return Response(status_code=204)
 
 
 @router.get("/runs/{run_id}/steps", responses=responses_of(Page[StepRecord], *RUN_LOOKUP_ERRORS))
 async def list_steps(
     run_id: str,
-    here: Here,
-    who: Reader,
+    state: RequestState,
+    principal: Reader,
     limit: Annotated[
         int | None, Query(ge=1, le=limits.PAGE_SIZE, description="About this many on a page. Without it: all.")
     ] = None,
     cursor: Annotated[int, Query(ge=0, le=limits.NUMBER, description="``nextCursor`` of the previous page.")] = 0,
 ) -> Response:
     """List the steps, sleeps, requests and child runs of a run in the order in which they started."""
-    update = await here.engine.get(run_id)
+    update = await state.engine.get(run_id)
     if limit is None and not cursor:
-        return reply_whole_items(here.engine, await here.engine.steps(update.run_id))
-    engine, size = ScopedEngine(here.unscoped.engine, who), limit or limits.PAGE_SIZE_DEFAULT
-    return reply_whole_items(here.engine, *await engine.step_page(update.run_id, cursor, size))
+        return reply_whole_items(state.engine, await state.engine.steps(update.run_id))
+    engine, size = ScopedEngine(state.unscoped.engine, principal), limit or limits.PAGE_SIZE_DEFAULT
+    return reply_whole_items(state.engine, *await engine.step_page(update.run_id, cursor, size))
 
 
 @router.get(
@@ -259,12 +261,12 @@ async def list_steps(
 async def get_value(
     run_id: str,
     digest: str,
-    here: Here,
-    who: Reader,
+    state: RequestState,
+    principal: Reader,
     notes: Annotated[bool, Query(description="Return an object with the ``value`` and its ``notes``.")] = False,
 ) -> Response:
     """Get all of a value over 64 KiB, by the ``digest`` in ``large``. Viewers get only results up to 1 MiB."""
-    parts = here.engine.read_value(run_id, digest)
+    parts = state.engine.read_value(run_id, digest)
     headers = {"Content-Disposition": f'attachment; filename="{digest[:12]}.json"'}
     if notes:
         value = b"".join([part async for part in parts])
@@ -283,15 +285,15 @@ async def get_value(
 @router.get("/runs/{run_id}/logs", responses=responses_of(Page[LogLine], *RUN_LOOKUP_ERRORS))
 async def list_logs(
     run_id: str,
-    here: Here,
-    who: Reader,
+    state: RequestState,
+    principal: Reader,
     after: Annotated[int, Query(ge=0, le=limits.NUMBER, description="Only lines after this number.")] = 0,
     limit: Limit = limits.PAGE_SIZE_DEFAULT,
     newest: Annotated[bool, Query(description="The newest lines, regardless of ``after``.")] = False,
 ) -> Response:
     """List the log lines of a run, oldest first. ``nextCursor`` is the ``after`` of the next page."""
-    update = await here.engine.get(run_id)
-    lines = await here.engine.logs(update.run_id, after, -limit if newest else limit)
+    update = await state.engine.get(run_id)
+    lines = await state.engine.logs(update.run_id, after, -limit if newest else limit)
     more = len(lines) == limit and not newest
     return reply_items(lines, str(lines[-1].number) if more else None)
 
@@ -315,62 +317,65 @@ async def check_steered(execution: Execution[Any], body: BulkBody) -> None:
         raise e.CancelVetoedError(execution.id)
 
 
-async def _steered(here: ScopedState, call: Call[Any], run_id: str, body: BulkBody) -> Response:
-    execution = await here.client.get(run_id)
+async def _steered(state: ScopedState, call: Call[Any], run_id: str, body: BulkBody) -> Response:
+    execution = await state.client.get(run_id)
 
     async def steer() -> Response:
         if body.action == "cancel":
-            await execution.cancel(body.reason, by=here.who.name, graceful=body.graceful)
+            await execution.cancel(body.reason, by=state.principal.name, graceful=body.graceful)
         elif body.action == "pause":
-            await execution.pause(body.reason, by=here.who.name)
+            await execution.pause(body.reason, by=state.principal.name)
         elif body.action == "retry-now":
-            await execution.retry_now(by=here.who.name)
+            await execution.retry_now(by=state.principal.name)
         else:
-            await execution.resume(by=here.who.name)
-        return await _now(here, execution.id)
+            await execution.resume(by=state.principal.name)
+        return await _now(state, execution.id)
 
     async def again(_: str | None) -> Response:
         await check_steered(execution, body)
-        return await _now(here, execution.id)
+        return await _now(state, execution.id)
 
-    return await execute_once(here, call, steer, again)
+    return await execute_once(state, call, steer, again)
 
 
 @router.post("/runs/{run_id}/pause", responses=responses_of(RunDetail, *_STEERING))
-async def pause_run(run_id: str, here: Here, who: Steerer, call: Reason) -> Response:
+async def pause_run(run_id: str, state: RequestState, principal: Operator, call: Reason) -> Response:
     """Pause a run. Running steps finish, and nothing new starts."""
-    return await _steered(here, call, run_id, BulkBody(action="pause", reason=call.body.reason))
+    return await _steered(state, call, run_id, BulkBody(action="pause", reason=call.body.reason))
 
 
 @router.post("/runs/{run_id}/resume", responses=responses_of(RunDetail, *_STEERING))
-async def resume_run(run_id: str, here: Here, who: Steerer, call: Reason) -> Response:
+async def resume_run(run_id: str, state: RequestState, principal: Operator, call: Reason) -> Response:
     """Resume a paused run. Open requests stay open."""
-    return await _steered(here, call, run_id, BulkBody(action="resume"))
+    return await _steered(state, call, run_id, BulkBody(action="resume"))
 
 
 @router.post("/runs/{run_id}/retry-now", responses=responses_of(RunDetail, *_STEERING))
-async def retry_run_now(run_id: str, here: Here, who: Steerer, call: Reason) -> Response:
+async def retry_run_now(run_id: str, state: RequestState, principal: Operator, call: Reason) -> Response:
     """Skip the delay before the next try of a run that is retrying."""
-    return await _steered(here, call, run_id, BulkBody(action="retry-now"))
+    return await _steered(state, call, run_id, BulkBody(action="retry-now"))
 
 
 @router.post("/runs/{run_id}/cancel", responses=responses_of(RunDetail, *_STEERING, e.CancelVetoedError))
 async def cancel_run(
-    run_id: str, here: Here, who: Steerer, call: Annotated[Call[CancelBody], json_body(CancelBody, optional=True)]
+    run_id: str,
+    state: RequestState,
+    principal: Operator,
+    call: Annotated[Call[CancelBody], json_body(CancelBody, optional=True)],
 ) -> Response:
     """Cancel a run. While ``cancelling`` is true in the response, its cleanup is running."""
-    return await _steered(here, call, run_id, BulkBody(action="cancel", **dict(call.body)))
+    return await _steered(state, call, run_id, BulkBody(action="cancel", **dict(call.body)))
 
 
 async def _taken_over(
-    here: ScopedState, call: Call[Any], run_id: str, kind: str, after: str | None, again: bool = False
+    state: ScopedState, call: Call[Any], run_id: str, kind: str, after: str | None, again: bool = False
 ) -> Response:
-    origin = (await here.engine.get(run_id)).run_id
+    origin = (await state.engine.get(run_id)).run_id
 
     async def act() -> Response:
-        return await _told(here, await here.engine.take_over(origin, kind, after, again=again), 201)
+        return await _told(state, await state.engine.take_over(origin, kind, after, again=again), 201)
 
-    return await execute_once(here, call, act, lambda made: _now(here, made or origin, 201))
+    return await execute_once(state, call, act, lambda made: _now(state, made or origin, 201))
 
 
 @router.post(
@@ -379,18 +384,24 @@ async def _taken_over(
     responses=responses_of(RunDetail, *_STEERING, e.AlreadyRetriedError, status=201),
 )
 async def retry_run(
-    run_id: str, here: Here, who: Steerer, call: Annotated[Call[RetryBody], json_body(RetryBody, optional=True)]
+    run_id: str,
+    state: RequestState,
+    principal: Operator,
+    call: Annotated[Call[RetryBody], json_body(RetryBody, optional=True)],
 ) -> Response:
     """Retry a failed or cancelled run as a new run. Returns 409 if it already continues as another run."""
-    return await _taken_over(here, call, run_id, "retry", None, call.body.again)
+    return await _taken_over(state, call, run_id, "retry", None, call.body.again)
 
 
 @router.post("/runs/{run_id}/fork", status_code=201, responses=responses_of(RunDetail, *_STEERING, status=201))
 async def fork_run(
-    run_id: str, here: Here, who: Steerer, call: Annotated[Call[ForkBody], json_body(ForkBody, optional=True)]
+    run_id: str,
+    state: RequestState,
+    principal: Operator,
+    call: Annotated[Call[ForkBody], json_body(ForkBody, optional=True)],
 ) -> Response:
     """Start a new run that keeps the journal of this run up to a completed step.
 
     It requests the kept approvals again, unless one vote was enough and you may give it.
     """
-    return await _taken_over(here, call, run_id, "fork", call.body.after_step)
+    return await _taken_over(state, call, run_id, "fork", call.body.after_step)

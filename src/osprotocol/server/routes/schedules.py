@@ -18,7 +18,7 @@ from osprotocol.server.http.openapi import READ_ERRORS, WRITE_ERRORS, responses_
 from osprotocol.server.http.responses import Call, detail_of, execute_once, json_body, reply, reply_items
 from osprotocol.server.routes import api_router
 from osprotocol.server.routes.runs import find_startable
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 
 router = api_router("schedules")
 
@@ -27,73 +27,73 @@ Reason = Annotated[Call[ReasonBody], json_body(ReasonBody, optional=True)]
 _CHANGING = (*WRITE_ERRORS, e.ScheduleNotFoundError)
 
 
-async def find_schedule(here: ScopedState, name: str) -> ScheduleInfo:
+async def find_schedule(state: ScopedState, name: str) -> ScheduleInfo:
     """The schedule of that name.
 
     Raises:
         ScheduleNotFoundError: there is none, or none for this principal.
     """
-    for known in await here.engine.schedules():
+    for known in await state.engine.schedules():
         if known.name == name:
             return known
     raise e.ScheduleNotFoundError(name)
 
 
 @router.get("/schedules", responses=responses_of(Page[ScheduleInfo], *READ_ERRORS))
-async def list_schedules(here: Here, who: Annotated[Principal, allow(Permission.READ)]) -> Response:
+async def list_schedules(state: RequestState, principal: Annotated[Principal, allow(Permission.READ)]) -> Response:
     """List schedules by name."""
-    return reply_items(await here.engine.schedules())
+    return reply_items(await state.engine.schedules())
 
 
 @router.post("/schedules", responses=responses_of(ScheduleInfo, *WRITE_ERRORS, e.UnknownWorkflowError))
 async def set_schedule(
-    here: Here, who: Starter, call: Annotated[Call[ScheduleBody], json_body(ScheduleBody)]
+    state: RequestState, principal: Starter, call: Annotated[Call[ScheduleBody], json_body(ScheduleBody)]
 ) -> Response:
     """Create a schedule, or replace the schedule of that name. A paused schedule stays paused."""
     body = call.body
-    workflow = find_startable(here, body.workflow)
+    workflow = find_startable(state, body.workflow)
     data = workflow.parameters.dump_given(body.input)
     name = check_name(body.name, "schedule name")
     new = NewSchedule(name, body.rule, body.zone, body.overlap, workflow.name, data, body.options or no_options())
-    known = [one for one in await here.unscoped.engine.schedules() if one.name == name]
-    if known and not who.sees(known[0].workflow):
-        who.check_unlimited(f"replace schedule {name}")
+    known = [one for one in await state.unscoped.engine.schedules() if one.name == name]
+    if known and not principal.sees(known[0].workflow):
+        principal.check_unlimited(f"replace schedule {name}")
 
     async def act() -> Response:
-        return reply(await here.engine.set_schedule(new, who.name))
+        return reply(await state.engine.set_schedule(new, principal.name))
 
-    return await execute_once(here, call, act, lambda _: _now(here, name))
-
-
-async def _now(here: ScopedState, name: str) -> Response:
-    return reply(await find_schedule(here, name))
+    return await execute_once(state, call, act, lambda _: _now(state, name))
 
 
-async def _change(here: ScopedState, call: Call[Any], name: str, action: ScheduleAction) -> Response:
-    schedule = await find_schedule(here, name)
+async def _now(state: ScopedState, name: str) -> Response:
+    return reply(await find_schedule(state, name))
+
+
+async def _change(state: ScopedState, call: Call[Any], name: str, action: ScheduleAction) -> Response:
+    schedule = await find_schedule(state, name)
 
     async def act() -> Response:
-        return reply(await here.engine.change_schedule(schedule.name, action, here.who.name))
+        return reply(await state.engine.change_schedule(schedule.name, action, state.principal.name))
 
-    return await execute_once(here, call, act, lambda _: _now(here, name))
+    return await execute_once(state, call, act, lambda _: _now(state, name))
 
 
 @router.post("/schedules/{name}/pause", responses=responses_of(ScheduleInfo, *_CHANGING))
-async def pause_schedule(name: str, here: Here, who: Starter, call: Reason) -> Response:
+async def pause_schedule(name: str, state: RequestState, principal: Starter, call: Reason) -> Response:
     """Pause a schedule."""
-    return await _change(here, call, name, "pause")
+    return await _change(state, call, name, "pause")
 
 
 @router.post("/schedules/{name}/resume", responses=responses_of(ScheduleInfo, *_CHANGING))
-async def resume_schedule(name: str, here: Here, who: Starter, call: Reason) -> Response:
+async def resume_schedule(name: str, state: RequestState, principal: Starter, call: Reason) -> Response:
     """Resume a schedule."""
-    return await _change(here, call, name, "resume")
+    return await _change(state, call, name, "resume")
 
 
 @router.post("/schedules/{name}/delete", responses=responses_of(ScheduleInfo, *_CHANGING))
-async def delete_schedule(name: str, here: Here, who: Starter, call: Reason) -> Response:
+async def delete_schedule(name: str, state: RequestState, principal: Starter, call: Reason) -> Response:
     """Delete a schedule, and return it. Its runs stay."""
-    return await _change(here, call, name, "delete")
+    return await _change(state, call, name, "delete")
 
 
 @router.post(
@@ -101,32 +101,32 @@ async def delete_schedule(name: str, here: Here, who: Starter, call: Reason) -> 
     status_code=201,
     responses=responses_of(RunDetail, *_CHANGING, e.InvalidTransitionError, e.UnknownWorkflowError, status=201),
 )
-async def trigger_schedule(name: str, here: Here, who: Starter, call: Reason) -> Response:
+async def trigger_schedule(name: str, state: RequestState, principal: Starter, call: Reason) -> Response:
     """Start one run as if the schedule were due now, even if it is paused.
 
     Returns 409 if the schedule skips overlapping runs, and one of its runs has not ended.
     """
-    schedule = await find_schedule(here, name)
+    schedule = await find_schedule(state, name)
 
     async def created(run_id: str | None) -> Response:
-        update = await here.engine.get(run_id or "")
-        return reply(await detail_of(here.engine, update), 201, f"/runs/{update.run_id}")
+        update = await state.engine.get(run_id or "")
+        return reply(await detail_of(state.engine, update), 201, f"/runs/{update.run_id}")
 
     async def act() -> Response:
-        return await created(await here.engine.trigger(schedule.name, who.name))
+        return await created(await state.engine.trigger(schedule.name, principal.name))
 
-    return await execute_once(here, call, act, created)
+    return await execute_once(state, call, act, created)
 
 
 @router.post("/schedules/{name}/backfill", responses=responses_of(RunIds, *_CHANGING))
 async def backfill_schedule(
-    name: str, here: Here, who: Starter, call: Annotated[Call[BackfillBody], json_body(BackfillBody)]
+    name: str, state: RequestState, principal: Starter, call: Annotated[Call[BackfillBody], json_body(BackfillBody)]
 ) -> Response:
     """Start the runs of a schedule that were due in a period and did not start."""
-    schedule, body = await find_schedule(here, name), call.body
+    schedule, body = await find_schedule(state, name), call.body
 
     async def act() -> Response:
-        ids = await here.engine.backfill(schedule.name, body.start, body.end, who.name)
+        ids = await state.engine.backfill(schedule.name, body.start, body.end, principal.name)
         return reply(RunIds(run_ids=tuple(ids)))
 
-    return await execute_once(here, call, act, lambda _: act())
+    return await execute_once(state, call, act, lambda _: act())

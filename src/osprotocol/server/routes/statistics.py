@@ -18,7 +18,7 @@ from osprotocol.server.http.openapi import READ_ERRORS, responses_of
 from osprotocol.server.http.responses import reply
 from osprotocol.server.routes import api_router
 from osprotocol.server.routes.runs import Chosen
-from osprotocol.server.state import Here
+from osprotocol.server.state import RequestState
 
 router = api_router("statistics")
 
@@ -29,27 +29,27 @@ Columns = Annotated[
 
 
 @router.get("/statistics", responses=responses_of(Statistics, *READ_ERRORS))
-async def get_statistics(here: Here, who: Reader) -> Response:
+async def get_statistics(state: RequestState, principal: Reader) -> Response:
     """Get counts of runs and requests. They can be a few seconds old."""
-    return reply(await here.engine.statistics())
+    return reply(await state.engine.statistics())
 
 
 @router.get("/queues", responses=responses_of(Page[QueueHealth], *READ_ERRORS))
-async def list_queues(here: Here, who: Reader) -> Response:
+async def list_queues(state: RequestState, principal: Reader) -> Response:
     """Get, for each workflow and queue, the runs that are ready, executing, retrying or stopped, and its workers."""
-    return reply(Page[QueueHealth](items=tuple(await here.engine.queues())))
+    return reply(Page[QueueHealth](items=tuple(await state.engine.queues())))
 
 
 @router.get("/statistics/failures", responses=responses_of(Failures, *READ_ERRORS, e.InvalidOptionError))
-async def get_failures(here: Here, who: Reader, chosen: Chosen, columns: Columns = COLUMNS) -> Response:
+async def get_failures(state: RequestState, principal: Reader, chosen: Chosen, columns: Columns = COLUMNS) -> Response:
     """Get the reasons why runs failed, by default in the last 24 hours, with the number of runs for each.
 
     These are the runs that ``POST /runs/bulk`` retries with the same filter. ``text`` cannot be used here.
     """
-    return reply(await here.engine.failures(chosen, columns))
+    return reply(await state.engine.failures(chosen, columns))
 
 
 @router.get("/statistics/histogram", responses=responses_of(Histogram, *READ_ERRORS, e.InvalidOptionError))
-async def get_histogram(here: Here, who: Reader, chosen: Chosen, columns: Columns = COLUMNS) -> Response:
+async def get_histogram(state: RequestState, principal: Reader, chosen: Chosen, columns: Columns = COLUMNS) -> Response:
     """Get how many runs ended when, by default in the last 24 hours. ``text`` cannot be used here."""
-    return reply(await here.engine.histogram(chosen, columns))
+    return reply(await state.engine.histogram(chosen, columns))

@@ -23,22 +23,22 @@ from osprotocol.server.http.openapi import READ_ERRORS, WRITE_ERRORS, responses_
 from osprotocol.server.http.responses import Call, execute_once, json_body, reply, reply_items
 from osprotocol.server.outbound.webhooks import WebhookSender
 from osprotocol.server.routes import api_router
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 
 router = api_router("webhooks")
 
-Keeper = Annotated[Principal, allow(Permission.WEBHOOKS)]
+WebhookAdmin = Annotated[Principal, allow(Permission.WEBHOOKS)]
 Reason = Annotated[Call[ReasonBody], json_body(ReasonBody, optional=True)]
 _CHANGING = (*WRITE_ERRORS, e.WebhookNotFoundError)
 
 
-async def _now(here: ScopedState, name: str) -> Response:
-    return reply(await here.services.webhooks.info(name))
+async def _now(state: ScopedState, name: str) -> Response:
+    return reply(await state.services.webhooks.info(name))
 
 
-async def _new(here: ScopedState, name: str) -> Response:
+async def _new(state: ScopedState, name: str) -> Response:
     """As it is kept for an Idempotency-Key: without the secret."""
-    return reply(NewWebhook(**dict(await here.services.webhooks.info(name))))
+    return reply(NewWebhook(**dict(await state.services.webhooks.info(name))))
 
 
 def _with_secret(answer: Response, secrets: list[str | None]) -> Response:
@@ -49,13 +49,15 @@ def _with_secret(answer: Response, secrets: list[str | None]) -> Response:
 
 
 @router.get("/webhooks", responses=responses_of(Page[WebhookInfo], *READ_ERRORS))
-async def list_webhooks(here: Here, who: Keeper) -> Response:
+async def list_webhooks(state: RequestState, principal: WebhookAdmin) -> Response:
     """List webhooks by name, with their undelivered messages."""
-    return reply_items(await here.services.webhooks.all())
+    return reply_items(await state.services.webhooks.all())
 
 
 @router.post("/webhooks", responses=responses_of(NewWebhook, *WRITE_ERRORS, e.InvalidNameError))
-async def set_webhook(here: Here, who: Keeper, call: Annotated[Call[WebhookBody], json_body(WebhookBody)]) -> Response:
+async def set_webhook(
+    state: RequestState, principal: WebhookAdmin, call: Annotated[Call[WebhookBody], json_body(WebhookBody)]
+) -> Response:
     """Add a webhook, or change the URL and events of the webhook of that name.
 
     Only the first response contains the secret.
@@ -63,91 +65,91 @@ async def set_webhook(here: Here, who: Keeper, call: Annotated[Call[WebhookBody]
     body, secrets = call.body, list[str | None]()
 
     async def act() -> Response:
-        secrets.append(await here.services.webhooks.set(body.name, body.url, body.events, by=who.name))
-        return await _new(here, body.name)
+        secrets.append(await state.services.webhooks.set(body.name, body.url, body.events, by=principal.name))
+        return await _new(state, body.name)
 
-    return _with_secret(await execute_once(here, call, act, lambda _: _new(here, body.name)), secrets)
+    return _with_secret(await execute_once(state, call, act, lambda _: _new(state, body.name)), secrets)
 
 
 @router.post("/webhooks/{name}/test", responses=responses_of(WebhookTest, *_CHANGING))
-async def test_webhook(name: str, here: Here, who: Keeper, call: Reason) -> Response:
+async def test_webhook(name: str, state: RequestState, principal: WebhookAdmin, call: Reason) -> Response:
     """Send a test message now, and return whether the webhook accepted it."""
 
     async def act() -> Response:
-        return reply(await try_webhook(here, name))
+        return reply(await try_webhook(state, name))
 
-    return await execute_once(here, call, act, lambda _: act())
+    return await execute_once(state, call, act, lambda _: act())
 
 
-async def try_webhook(here: ScopedState, name: str) -> WebhookTest:
+async def try_webhook(state: ScopedState, name: str) -> WebhookTest:
     """Send a test message.
 
     Raises:
         WebhookNotFoundError: there is no such webhook.
     """
-    webhook = await here.services.webhooks.find(name)
-    async with WebhookSender(here.services.clock, proxy=here.settings.outgoing_proxy) as sender:
+    webhook = await state.services.webhooks.find(name)
+    async with WebhookSender(state.services.clock, proxy=state.settings.outgoing_proxy) as sender:
         answer = await sender.test(webhook)
     return WebhookTest(ok=answer.problem is None, problem=answer.problem)
 
 
 @router.post("/webhooks/{name}/rotate", responses=responses_of(NewWebhook, *_CHANGING))
-async def rotate_webhook(name: str, here: Here, who: Keeper, call: Reason) -> Response:
+async def rotate_webhook(name: str, state: RequestState, principal: WebhookAdmin, call: Reason) -> Response:
     """Sign with a new secret, which only this response contains. The old secret also signs for 24 hours."""
     secrets = list[str | None]()
 
     async def act() -> Response:
-        secrets.append(await here.services.webhooks.rotate_secret(name, by=who.name))
-        return await _new(here, name)
+        secrets.append(await state.services.webhooks.rotate_secret(name, by=principal.name))
+        return await _new(state, name)
 
-    return _with_secret(await execute_once(here, call, act, lambda _: _new(here, name)), secrets)
+    return _with_secret(await execute_once(state, call, act, lambda _: _new(state, name)), secrets)
 
 
 @router.post("/webhooks/{name}/replay", responses=responses_of(WebhookInfo, *_CHANGING))
 async def replay_webhook(
-    name: str, here: Here, who: Keeper, call: Annotated[Call[ReplayBody], json_body(ReplayBody)]
+    name: str, state: RequestState, principal: WebhookAdmin, call: Annotated[Call[ReplayBody], json_body(ReplayBody)]
 ) -> Response:
     """Send all messages since a time again, including those that were given up."""
 
     async def act() -> Response:
-        await here.services.webhooks.replay(name, call.body.since, by=who.name)
-        return await _now(here, name)
+        await state.services.webhooks.replay(name, call.body.since, by=principal.name)
+        return await _now(state, name)
 
-    return await execute_once(here, call, act, lambda _: _now(here, name))
+    return await execute_once(state, call, act, lambda _: _now(state, name))
 
 
 @router.post("/webhooks/{name}/off", responses=responses_of(WebhookInfo, *_CHANGING))
-async def switch_webhook_off(name: str, here: Here, who: Keeper, call: Reason) -> Response:
+async def switch_webhook_off(name: str, state: RequestState, principal: WebhookAdmin, call: Reason) -> Response:
     """Switch a webhook off. Events are kept until it is on again."""
 
     async def act() -> Response:
-        await here.services.webhooks.switch_off(name, by=who.name)
-        return await _now(here, name)
+        await state.services.webhooks.switch_off(name, by=principal.name)
+        return await _now(state, name)
 
-    return await execute_once(here, call, act, lambda _: _now(here, name))
+    return await execute_once(state, call, act, lambda _: _now(state, name))
 
 
 @router.post("/webhooks/{name}/on", responses=responses_of(WebhookInfo, *_CHANGING))
 async def switch_webhook_on(
     name: str,
-    here: Here,
-    who: Keeper,
+    state: RequestState,
+    principal: WebhookAdmin,
     call: Annotated[Call[ResumeWebhookBody], json_body(ResumeWebhookBody, optional=True)],
 ) -> Response:
     """Switch a webhook on, and send all undelivered messages."""
 
     async def act() -> Response:
-        await here.services.webhooks.switch_on(name, skip=call.body.skip, by=who.name)
-        return await _now(here, name)
+        await state.services.webhooks.switch_on(name, skip=call.body.skip, by=principal.name)
+        return await _now(state, name)
 
-    return await execute_once(here, call, act, lambda _: _now(here, name))
+    return await execute_once(state, call, act, lambda _: _now(state, name))
 
 
 @router.delete(
     "/webhooks/{name}", status_code=204, responses=responses_of(None, *READ_ERRORS, e.WebhookNotFoundError, status=204)
 )
-async def delete_webhook(name: str, here: Here, who: Keeper) -> Response:
+async def delete_webhook(name: str, state: RequestState, principal: WebhookAdmin) -> Response:
     """Remove a webhook and its undelivered messages."""
-    with acting_as(who):
-        await here.services.webhooks.delete(name, by=who.name)
+    with acting_as(principal):
+        await state.services.webhooks.delete(name, by=principal.name)
     return Response(status_code=204)

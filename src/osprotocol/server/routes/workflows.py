@@ -12,27 +12,29 @@ from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.http.openapi import READ_ERRORS, responses_of
 from osprotocol.server.http.responses import reply, reply_items
 from osprotocol.server.routes import api_router
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 
 router = api_router("workflows")
 
 
-def find_workflow(here: ScopedState, name: str) -> WorkflowInfo:
+def find_workflow(state: ScopedState, name: str) -> WorkflowInfo:
     """A workflow that can be started here, by whoever asks.
 
     Raises:
         UnknownWorkflowError: there is none.
     """
-    return here.engine._catalog().describe(name)
+    return state.engine._catalog().describe(name)
 
 
 @router.get("/workflows", responses=responses_of(Page[WorkflowInfo], *READ_ERRORS))
-async def list_workflows(here: Here, who: Annotated[Principal, allow(Permission.READ)]) -> Response:
+async def list_workflows(state: RequestState, principal: Annotated[Principal, allow(Permission.READ)]) -> Response:
     """List the workflows that can be started, with the JSON Schemas of their inputs and outputs."""
-    return reply_items(here.client.workflows())
+    return reply_items(state.client.workflows())
 
 
 @router.get("/workflows/{name}", responses=responses_of(WorkflowInfo, *READ_ERRORS, UnknownWorkflowError))
-async def get_workflow(name: str, here: Here, who: Annotated[Principal, allow(Permission.READ)]) -> Response:
+async def get_workflow(
+    name: str, state: RequestState, principal: Annotated[Principal, allow(Permission.READ)]
+) -> Response:
     """Get one workflow."""
-    return reply(find_workflow(here, name))
+    return reply(find_workflow(state, name))

@@ -87,24 +87,24 @@ class Hub:
         """The number of open streams."""
         return len(self._subscriptions)
 
-    async def subscribe(self, who: Principal, run_id: str | None) -> Subscription:
+    async def subscribe(self, principal: Principal, run_id: str | None) -> Subscription:
         """Subscribe to the events that are committed from now on. End the subscription with `unsubscribe`.
 
         Args:
-            who: the subscriber.
+            principal: the subscriber.
             run_id: limits it to one run, which the principal must be allowed to see.
 
         Raises:
             TooManyRequestsError: the limit on open streams is reached, for this person or in total.
         """
-        own_count = sum(1 for one in self._subscriptions if one.who.name == who.name)
+        own_count = sum(1 for one in self._subscriptions if one.principal.name == principal.name)
         if len(self._subscriptions) >= self._settings.streams:
             limit = f"at most {self._settings.streams}, set by 'osp serve --streams'"
             raise TooManyRequestsError(f"live streams ({limit})", _RETRY_AFTER_S)
         if own_count >= self._settings.streams_per_person:
             limit = f"at most {self._settings.streams_per_person}, set by 'osp serve --streams-per-person'"
-            raise TooManyRequestsError(f"live streams of {who.name} ({limit})", _RETRY_AFTER_S)
-        subscription = Subscription(who, run_id)
+            raise TooManyRequestsError(f"live streams of {principal.name} ({limit})", _RETRY_AFTER_S)
+        subscription = Subscription(principal, run_id)
         self._subscriptions.add(subscription)
         try:
             head = await self.newest_cursor() if self._reader_task is None else 0
@@ -186,17 +186,17 @@ class Hub:
             if subscription.run_id in batch_by_run:
                 subscription.put(batch_by_run[subscription.run_id])
 
-    def scope_of(self, who: Principal) -> Scope:
+    def scope_of(self, principal: Principal) -> Scope:
         """Return the scope that removes other workflows from the events that a principal sees."""
-        return Scope(self._engine, who)
+        return Scope(self._engine, principal)
 
-    async def visible_events(self, who: Principal, events: Iterable[E]) -> list[E]:
+    async def visible_events(self, principal: Principal, events: Iterable[E]) -> list[E]:
         """Return the events that a principal may see. Events about deleted runs are omitted."""
         found = [event for event in events if event.run_id]
-        if who.workflows is None:
+        if principal.workflows is None:
             return found
         workflow_by_run = {run_id: await self._workflow_of(run_id) for run_id in {event.run_id for event in found}}
-        return [event for event in found if workflow_by_run[event.run_id] in who.workflows]
+        return [event for event in found if workflow_by_run[event.run_id] in principal.workflows]
 
     async def _workflow_of(self, run_id: str) -> str | None:
         if run_id not in self._workflow_by_run:

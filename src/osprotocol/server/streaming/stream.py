@@ -81,8 +81,8 @@ class EventStream(Response):
         self._engine = engine
         self._subscription = subscription
         self._run_id = subscription.run_id
-        self._scope = hub.scope_of(subscription.who)
-        self._fully = sees_redacted(subscription.who)
+        self._scope = hub.scope_of(subscription.principal)
+        self._fully = sees_redacted(subscription.principal)
         self._rights_change = rights_change
         self._is_unchanged = is_unchanged
         self._after = after
@@ -219,16 +219,18 @@ class EventStream(Response):
 
     async def _unsent(self, batch: Batch) -> Batch:
         """Return the events that the client does not have yet and that the principal may see, and advance past them."""
-        of_run, who = self._run_id is not None, self._subscription.who
+        of_run, principal = self._run_id is not None, self._subscription.principal
         position = attrgetter("number" if of_run else "cursor")
         if not batch.entries or position(batch.entries[-1]) <= self._after:
             return Batch([])
         before, self._after = self._after, position(batch.entries[-1])
-        if position(batch.entries[0]) <= before or who.workflows is not None:
+        if position(batch.entries[0]) <= before or principal.workflows is not None:
             batch = Batch(
-                await self._hub.visible_events(who, [entry for entry in batch.entries if position(entry) > before])
+                await self._hub.visible_events(
+                    principal, [entry for entry in batch.entries if position(entry) > before]
+                )
             )
-        if who.workflows is not None:
+        if principal.workflows is not None:
             batch = Batch([await entry.scoped(self._scope) for entry in batch.entries])
         if of_run:
             self._status = next((entry.status for entry in reversed(batch.entries) if entry.status), self._status)

@@ -17,15 +17,15 @@ class Subscription:
     """One stream's subscription to the hub.
 
     Attributes:
-        who: the subscriber.
+        principal: the subscriber.
         run_id: the run, if the stream is for one run.
         is_live: whether the stream has caught up with the store, and waits for new events.
         is_behind: whether the buffer overflowed, so that events are missing from it.
         finished: set when the stream has to end.
     """
 
-    def __init__(self, who: Principal, run_id: str | None) -> None:
-        self.who = who
+    def __init__(self, principal: Principal, run_id: str | None) -> None:
+        self.principal = principal
         self.run_id = run_id
         self.is_live = False
         self.is_behind = False

@@ -97,13 +97,13 @@ def parse_click(payload: dict[str, Any]) -> Click | None:
 class _SlackCaller(ScopedState):
     """The server, scoped to a principal that has no HTTP request."""
 
-    def __init__(self, app_state: AppState, who: Principal) -> None:
-        self.unscoped, self._who = app_state, who
+    def __init__(self, app_state: AppState, principal: Principal) -> None:
+        self.unscoped, self._principal = app_state, principal
         self.services, self.settings, self.hub = app_state.services, app_state.settings, app_state.hub
 
     @property
-    def who(self) -> Principal:
-        return self._who
+    def principal(self) -> Principal:
+        return self._principal
 
 
 class InteractionHandler:
@@ -141,23 +141,23 @@ class InteractionHandler:
 
     async def _act(self, click: Click) -> str:
         """Vote, or ask for the reason; return why that is not possible, or ""."""
-        who = await self._principal_of(click.member)
-        here = _SlackCaller(self._app_state, who)
-        request = await here.engine.find_request(click.version.request)
+        principal = await self._principal_of(click.member)
+        state = _SlackCaller(self._app_state, principal)
+        request = await state.engine.find_request(click.version.request)
         if click.message:
             await self._sync.ensure_tracked(request.id, click.channel, click.message)
         if request.status != "open":
-            return f"{receipt(request, who.name)}. Your answer was not recorded."
-        problem = await denial_text(here, request)
+            return f"{receipt(request, principal.name)}. Your answer was not recorded."
+        problem = await denial_text(state, request)
         if problem or click.version.seen != request.seen:
             return problem or _CHANGED
         if click.approved is None:
             view = reason_view(click.version, click.channel, str(prompt_of(request)))
             await self._sync.slack.call("views.open", trigger_id=click.trigger, view=view)
             return ""
-        who.check(Permission.ANSWER)
-        with acting_as(who):
-            await vote(here, request, click.approved, VoteBody(reason=click.reason, seen=click.version.seen))
+        principal.check(Permission.ANSWER)
+        with acting_as(principal):
+            await vote(state, request, click.approved, VoteBody(reason=click.reason, seen=click.version.seen))
         return ""
 
     async def _principal_of(self, member: str) -> Principal:

@@ -18,7 +18,7 @@ from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import Given, render
 from osprotocol.server.console.routing import check_filters, number_in, page_router
 from osprotocol.server.routes.people import read_audit
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 
 router = page_router()
 
@@ -33,7 +33,7 @@ def _asked(request: Request) -> dict[str, str]:
 
 
 @router.get("/audit")
-async def audit_page(request: Request, here: Here, who: Auditor) -> HTMLResponse:
+async def audit_page(request: Request, state: RequestState, principal: Auditor) -> HTMLResponse:
     """The newest records, or those before a number."""
     problem: InvalidOptionError | None = None
     try:
@@ -41,38 +41,38 @@ async def audit_page(request: Request, here: Here, who: Auditor) -> HTMLResponse
     except InvalidOptionError as error:
         problem = error
     start, asked = number_in(request, "before"), _asked(request)
-    entries, following = await read_audit(here, **asked, before=start, limit=limits.PAGE_SIZE_DEFAULT)
+    entries, following = await read_audit(state, **asked, before=start, limit=limits.PAGE_SIZE_DEFAULT)
     return await render(
         request,
         "audit.html",
         status=200 if problem is None else problem.http_status,
         problem=problem,
         entries=entries,
-        titles=await _titles(here, entries),
+        titles=await _titles(state, entries),
         following=following,
         asked=Given(asked),
         before=start,
-        people=sorted(user.name for user in await here.services.users.all()) if who.workflows is None else (),
-        head=await here.services.audit_log.head(),
-        checked=await here.services.audit_log.verify() if "verify" in request.query_params else "",
+        people=sorted(user.name for user in await state.services.users.all()) if principal.workflows is None else (),
+        head=await state.services.audit_log.head(),
+        checked=await state.services.audit_log.verify() if "verify" in request.query_params else "",
     )
 
 
-async def _titles(here: ScopedState, entries: Sequence[AuditEntry]) -> dict[str, str]:
+async def _titles(state: ScopedState, entries: Sequence[AuditEntry]) -> dict[str, str]:
     """What the runs are about, by their ids, as far as they still exist."""
-    runs = await here.scoped.snapshots(list({entry.run_id for entry in entries if entry.run_id is not None}))
+    runs = await state.scoped.snapshots(list({entry.run_id for entry in entries if entry.run_id is not None}))
     return {run_id: run.title for run_id, run in runs.items()}
 
 
 @router.get("/audit/export.ndjson")
-async def export(request: Request, here: Here, who: Auditor) -> Response:
+async def export(request: Request, state: RequestState, principal: Auditor) -> Response:
     """Every record under the filter, a JSON object a line, newest first."""
     asked = _asked(request)
 
     async def lines() -> AsyncIterator[bytes]:
         before: int | None = None
         while True:
-            entries, before = await read_audit(here, **asked, before=before, limit=limits.PAGE_SIZE)
+            entries, before = await read_audit(state, **asked, before=before, limit=limits.PAGE_SIZE)
             if entries:
                 yield "".join(f"{encode(entry.to_wire())}\n" for entry in entries).encode()
             if before is None:
@@ -84,8 +84,8 @@ async def export(request: Request, here: Here, who: Auditor) -> Response:
 
 @router.get("/audit/decisions")
 async def export_decisions(
-    here: Here,
-    who: Auditor,
+    state: RequestState,
+    principal: Auditor,
     since: str = "",
     until: str = "",
     zone: str = "UTC",
@@ -95,7 +95,7 @@ async def export_decisions(
     place = zone_named(zone)
     start = read_bound(since, "since", place) if since else None
     end = read_bound(until, "until", place, is_end=True) if until else None
-    found = here.services.audit_log.export_decisions(start, end, who.workflows)
+    found = state.services.audit_log.export_decisions(start, end, principal.workflows)
     if format == "ndjson":
         chunks, kind, name = as_ndjson(found), "application/x-ndjson", "decisions.ndjson"
     else:

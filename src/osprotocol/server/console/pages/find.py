@@ -18,7 +18,7 @@ from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import render
 from osprotocol.server.console.routing import page_router
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 
 router = page_router()
 
@@ -65,47 +65,47 @@ _WAYS = (
 
 @router.get("/find")
 async def find_page(
-    request: Request, here: Here, who: Annotated[Principal, allow(Permission.READ)], q: str = ""
+    request: Request, state: RequestState, principal: Annotated[Principal, allow(Permission.READ)], q: str = ""
 ) -> HTMLResponse:
     """What fits the words in the address; without any, the pages and what can be done there."""
     text = q.strip()[: limits.SEARCH_CHARACTERS]
-    groups = await _ways(here, text)
+    groups = await _ways(state, text)
     is_searched = len(text) >= _LEAST_CHARACTERS
-    given = await _search(here, Filter(arguments=text)) if is_searched else []
-    runs = await _runs(here, text) if is_searched else []
+    given = await _search(state, Filter(arguments=text)) if is_searched else []
+    runs = await _runs(state, text) if is_searched else []
     given = given and [run for run in given if all(one.id != run.id for one in runs or ())]
     return await render(request, "find.html", text=text, runs=runs, given=given, is_searched=is_searched, groups=groups)
 
 
-async def _runs(here: ScopedState, text: str) -> list[RunSnapshot] | None:
+async def _runs(state: ScopedState, text: str) -> list[RunSnapshot] | None:
     """The newest runs that fit, found as in the list of runs; None if that takes too long."""
     ending = id_ending(typed_id(text))
     with suppress(OSProtocolError):
-        run = (await here.engine.get(text)).read()
+        run = (await state.engine.get(text)).read()
         if run.id == text or (ending and run.id.endswith(ending)):
             return [run]
-    return await _search(here, Filter(text=ending or text))
+    return await _search(state, Filter(text=ending or text))
 
 
-async def _search(here: ScopedState, chosen: Filter) -> list[RunSnapshot] | None:
+async def _search(state: ScopedState, chosen: Filter) -> list[RunSnapshot] | None:
     try:
         async with asyncio.timeout(_SEARCH_S):
-            return list((await here.engine.list_runs(chosen, _RUNS, None)).items)
+            return list((await state.engine.list_runs(chosen, _RUNS, None)).items)
     except TimeoutError:
         return None
 
 
-async def _ways(here: ScopedState, text: str) -> dict[str, list[Way]]:
+async def _ways(state: ScopedState, text: str) -> dict[str, list[Way]]:
     """What fits besides runs, by its kind."""
-    who = here.who
-    ways = [way for needed, way in _WAYS if who.may(needed)]
+    principal = state.principal
+    ways = [way for needed, way in _WAYS if principal.may(needed)]
     if not text:
         return {"Pages and actions": ways}
-    workflows = [(quote(name, safe=""), name) for name in sorted(here.engine._catalog().names)]
-    if who.may(Permission.START):
+    workflows = [(quote(name, safe=""), name) for name in sorted(state.engine._catalog().names)]
+    if principal.may(Permission.START):
         ways += [Way(f"/workflows/{path}/start", f"Start {name}") for path, name in workflows]
-    users = await here.services.users.all() if who.may(Permission.PEOPLE) else []
-    schedules = await here.engine.schedules()
+    users = await state.services.users.all() if principal.may(Permission.PEOPLE) else []
+    schedules = await state.engine.schedules()
     found = {
         "Workflows": [Way(f"/workflows/{path}", name) for path, name in workflows],
         "Schedules": [Way(f"/schedules/{quote(one.name, safe='')}", one.name) for one in schedules],

@@ -25,7 +25,7 @@ from osprotocol.server.console.requests.answering import Question, question_of
 from osprotocol.server.console.routing import check_filters, number_in, page_router
 from osprotocol.server.eligibility import InboxFilter
 from osprotocol.server.routes.operations import decide, each
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 
 router = page_router()
 
@@ -39,8 +39,8 @@ _SHOWN = 50
 @router.get("/inbox")
 async def inbox(
     http: HttpRequest,
-    here: Here,
-    who: Reader,
+    state: RequestState,
+    principal: Reader,
     view: str = "mine",
     at: str | None = None,
     was: str | None = None,
@@ -54,17 +54,17 @@ async def inbox(
     except InvalidOptionError as error:
         wrong = str(error)
     if at is not None:
-        question = await question_of(here, await here.engine.find_request(at))
-    done = await answering.answered_last(here, was)
+        question = await question_of(state, await state.engine.find_request(at))
+    done = await answering.answered_last(state, was)
     status = InvalidOptionError.http_status if wrong else 200
     return await show(
-        http, here, view, question, start=number_in(http, "start") or 0, was=done, status=status, wrong=wrong
+        http, state, view, question, start=number_in(http, "start") or 0, was=done, status=status, wrong=wrong
     )
 
 
 async def show(
     http: HttpRequest,
-    here: ScopedState,
+    state: ScopedState,
     view: str,
     question: Question | None,
     *,
@@ -76,17 +76,17 @@ async def show(
     """The page; without a question, wide screens show the first one."""
     view = view if view in dict(VIEWS) else "mine"
     only = filter_in(http)
-    mine, everything, has_more = await eligibility.waiting(here, only)
+    mine, everything, has_more = await eligibility.waiting(state, only)
     items = {"mine": mine, "all": everything, "done": []}[view]
     if view == "done":
-        items = await _done(here, only)
+        items = await _done(state, only)
     start = max(0, start)
     shown = items[start : start + _SHOWN]
     workflows = {only.workflow, *(one.workflow for one in (*everything, *items))}
-    workflows |= set(here.engine._catalog().names) if only.query else set()
+    workflows |= set(state.engine._catalog().names) if only.query else set()
     is_chosen = question is not None
     if question is None and shown:
-        question = await question_of(here, shown[0])
+        question = await question_of(state, shown[0])
     return await render(
         http,
         "inbox.html",
@@ -105,7 +105,7 @@ async def show(
         question=question,
         is_chosen=is_chosen,
         answered=was,
-        can_answer=here.who.may(Permission.ANSWER),
+        can_answer=state.principal.may(Permission.ANSWER),
         groups=GROUPS,
         group_of=lambda request: _group(request, now(http)),
         facts_in=facts_in,
@@ -128,16 +128,16 @@ def _group(request: Request, moment: datetime) -> str:
     return "today" if request.expires_at.date() <= moment.date() else "later"
 
 
-async def _done(here: ScopedState, only: InboxFilter) -> list[Request]:
+async def _done(state: ScopedState, only: InboxFilter) -> list[Request]:
     """What people decided last, newest first."""
     found: dict[str, Request] = {}
     before: int | None = None
     for _ in range(5):
-        entries = await here.services.audit_log.entries(
-            workflows=here.who.workflows, before=before, limit=limits.PAGE_SIZE
+        entries = await state.services.audit_log.entries(
+            workflows=state.principal.workflows, before=before, limit=limits.PAGE_SIZE
         )
         ids = dict.fromkeys(one.request_id for one in entries if one.action in ("request.vote", "request.respond"))
-        for request in await asyncio.gather(*(_known(here, one) for one in ids if one and one not in found)):
+        for request in await asyncio.gather(*(_known(state, one) for one in ids if one and one not in found)):
             if request is not None and request.kind in eligibility.INBOX_KINDS and only.matches(request):
                 found[request.id] = request
         if len(entries) < limits.PAGE_SIZE or len(found) >= _SHOWN:
@@ -146,9 +146,9 @@ async def _done(here: ScopedState, only: InboxFilter) -> list[Request]:
     return list(found.values())[:_SHOWN]
 
 
-async def _known(here: ScopedState, request_id: str) -> Request | None:
+async def _known(state: ScopedState, request_id: str) -> Request | None:
     try:
-        return await here.engine.find_request(request_id)
+        return await state.engine.find_request(request_id)
     except OSProtocolError:
         return None
 
@@ -157,7 +157,7 @@ async def _known(here: ScopedState, request_id: str) -> Request | None:
 
 
 @router.post("/inbox/bulk")
-async def decide_many(http: HttpRequest, here: Here, who: Answerer) -> Response:
+async def decide_many(http: HttpRequest, state: RequestState, principal: Answerer) -> Response:
     """Decide many approvals: first all of them are shown once more, then each gets its own result."""
     form = await http.form()
     picks = [str(value).partition(" ")[::2] for value in form.getlist("pick")][: limits.PAGE_SIZE]
@@ -165,10 +165,10 @@ async def decide_many(http: HttpRequest, here: Here, who: Answerer) -> Response:
     view = "all" if form.get("view") == "all" else "mine"
     if decision not in ("approve", "reject") or not picks:
         problem = "Choose at least one request." if not picks else "Choose Approve or Reject."
-        return await show(http, here, view, None, status=422, trouble=problem)
+        return await show(http, state, view, None, status=422, trouble=problem)
     if not form.get("confirmed") or "recount" in http.query_params:
-        known = [(await _known(here, request_id), seen) for request_id, seen in picks]
-        chosen = [(await question_of(here, one), seen) for one, seen in known if one is not None]
+        known = [(await _known(state, request_id), seen) for request_id, seen in picks]
+        chosen = [(await question_of(state, one), seen) for one, seen in known if one is not None]
         # Nothing is ticked for the reader that they cannot have seen, unless they ticked it on this page before.
         may_be_folded = decision == "reject" or "recount" in http.query_params
         ticked = {
@@ -195,8 +195,8 @@ async def decide_many(http: HttpRequest, here: Here, who: Answerer) -> Response:
         reason=reason.strip() or None,
         requests=tuple(votes.values()),
     )
-    told = await each(votes, who, lambda request_id: decide(here, body, votes[request_id]))
-    results = [(one, await _known(here, one.id)) for one in sorted(told, key=lambda one: one.ok)]
+    told = await each(votes, principal, lambda request_id: decide(state, body, votes[request_id]))
+    results = [(one, await _known(state, one.id)) for one in sorted(told, key=lambda one: one.ok)]
     return await render(
         http,
         "decide_many.html",

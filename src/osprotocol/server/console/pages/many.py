@@ -30,7 +30,7 @@ from osprotocol.server.console.rendering import now, render
 from osprotocol.server.console.routing import page_router
 from osprotocol.server.console.selection import FIELDS, selected, settled, written
 from osprotocol.server.routes.operations import steer_named
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 
 router = page_router()
 
@@ -109,44 +109,46 @@ def _order(form: FormData, moment: datetime) -> Order:
 
 
 @router.post("/runs/bulk")
-async def steer_many(request: Request, here: Here, who: Annotated[Principal, allow(Permission.STEER)]) -> HTMLResponse:
+async def steer_many(
+    request: Request, state: RequestState, principal: Annotated[Principal, allow(Permission.STEER)]
+) -> HTMLResponse:
     """Do one thing to each marked run, or to each that matches a filter. What cannot be taken back is shown first."""
     form = await request.form(max_files=0, max_fields=2 * limits.PAGE_SIZE + 20)
     order = _order(form, now(request))
-    engine = ScopedEngine(here.unscoped.engine, who)
+    engine = ScopedEngine(state.unscoped.engine, principal)
     marked = _ids(form, "run")
     chosen = selected(QueryParams(order.matching), now(request)) if order.matching else None
 
     if not form.get("confirmed"):
         if chosen is None:
-            question = await _question_about_marked(here, marked, order.action)
+            question = await _question_about_marked(state, marked, order.action)
         else:
-            question = await _question_about_matching(here, chosen, order.action)
+            question = await _question_about_matching(state, chosen, order.action)
         if question is not None:
             return await render(request, "runs_sure.html", order=order, **question._asdict())
 
     following = None
     if chosen is not None:
-        runs, following = await _portion(here, chosen, order.action, str(form.get("cursor", "")) or None)
+        runs, following = await _portion(state, chosen, order.action, str(form.get("cursor", "")) or None)
         marked = [run.id for run in runs]
     repeated = _ids(form, "again")
     body = BulkBody(action=order.action, reason=order.reason or None)
-    with acting_as(who):
-        outcomes = await steer_named(here, body, [*marked, *repeated], again=repeated)
+    with acting_as(principal):
+        outcomes = await steer_named(state, body, [*marked, *repeated], again=repeated)
     return await _show_outcomes(request, engine, order, outcomes, following)
 
 
-async def _question_about_matching(here: ScopedState, chosen: Filter, action: Action) -> _Question | None:
+async def _question_about_matching(state: ScopedState, chosen: Filter, action: Action) -> _Question | None:
     if action not in _ASKED:
         return None
-    question = await _count(here, chosen, action)
+    question = await _count(state, chosen, action)
     return question if question.found.number else None
 
 
-async def _question_about_marked(here: ScopedState, marked: list[str], action: Action) -> _Question | None:
+async def _question_about_marked(state: ScopedState, marked: list[str], action: Action) -> _Question | None:
     if action not in _ASKED:
         return None
-    able, rejected = await _sorted_out(here, list((await here.scoped.snapshots(marked)).values()), action)
+    able, rejected = await _sorted_out(state, list((await state.scoped.snapshots(marked)).values()), action)
     if not able:
         return None
     known = []
@@ -159,10 +161,10 @@ async def _question_about_marked(here: ScopedState, marked: list[str], action: A
 
 
 async def _sorted_out(
-    here: ScopedState, runs: Sequence[RunSnapshot], action: Action
+    state: ScopedState, runs: Sequence[RunSnapshot], action: Action
 ) -> tuple[list[RunSnapshot], list[tuple[RunSnapshot, str]]]:
     """Return the runs for which the engine would accept an action, and those for which it has a reason not to."""
-    offers = await offers_for(here, runs)
+    offers = await offers_for(state, runs)
     able = [run for run in runs if action in offers[run.id].actions]
     reasons = ((run, offers[run.id].obstacle_by_action.get(action)) for run in runs)
     return able, [(run, reason) for run, reason in reasons if reason is not None]
@@ -189,22 +191,22 @@ async def _show_outcomes(
 
 
 async def _portion(
-    here: ScopedState, chosen: Filter, action: Action, cursor: str | None
+    state: ScopedState, chosen: Filter, action: Action, cursor: str | None
 ) -> tuple[list[RunSnapshot], str | None]:
     meant = ACTION_BY_NAME[action]
     chosen = replace(chosen, status=tuple(one for one in chosen.status if one in meant.statuses) or chosen.status)
-    selector = Selector(here.engine, meant.command_with(by=here.who.name), chosen, only_applicable=True)
-    runs, following = await selector.page(PORTION, cursor, here.unscoped.engine.find)
+    selector = Selector(state.engine, meant.command_with(by=state.principal.name), chosen, only_applicable=True)
+    runs, following = await selector.page(PORTION, cursor, state.unscoped.engine.find)
     return [run for run in runs if action in available_actions(run)], following
 
 
-async def _count(here: ScopedState, chosen: Filter, action: Action) -> _Question:
+async def _count(state: ScopedState, chosen: Filter, action: Action) -> _Question:
     named: list[RunSnapshot] = []
     rejected: list[tuple[RunSnapshot, str]] = []
     number, cursor = 0, None
     for _ in range(_PAGES_COUNTED):
-        runs, cursor = await _portion(here, chosen, action, cursor)
-        able, unable = await _sorted_out(here, runs, action)
+        runs, cursor = await _portion(state, chosen, action, cursor)
+        able, unable = await _sorted_out(state, runs, action)
         named += able[: _NAMED - len(named)]
         rejected += unable
         number += len(able)

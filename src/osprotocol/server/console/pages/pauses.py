@@ -11,7 +11,7 @@ from osprotocol.protocol._pauses import PauseKind
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.routing import page_router, see
-from osprotocol.server.state import Here
+from osprotocol.server.state import RequestState
 
 router = page_router()
 
@@ -23,12 +23,12 @@ async def change_pause(
     kind: PauseKind,
     name: str,
     action: Literal["pause", "resume"],
-    here: Here,
-    who: Annotated[Principal, allow(Permission.STEER)],
+    state: RequestState,
+    principal: Annotated[Principal, allow(Permission.STEER)],
     back: str = "",
 ) -> Response:
     """Pause or resume, and return to the page of the button."""
-    with acting_as(who):
-        info = await here.engine.set_paused(kind, name, action == "pause", None, who.name)
+    with acting_as(principal):
+        info = await state.engine.set_paused(kind, name, action == "pause", None, principal.name)
     done = "paused-unconfirmed" if info.paused_at and info.warnings else f"{action}d"
     return see(f"{back if _PAGES_WITH_BUTTONS.fullmatch(back) else '/today'}?done={done}")

@@ -16,45 +16,45 @@ from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import Given, render
 from osprotocol.server.console.routing import page_router, see
 from osprotocol.server.routes.reach import try_reach
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 
 router = page_router()
 
-Anybody = Annotated[Principal, allow(Permission.OWN)]
+AnyUser = Annotated[Principal, allow(Permission.OWN)]
 PATH = "/settings/reach"
 DELAYS = {"0": "immediately", "5": "after 5 minutes", "10": "after 10 minutes", "30": "after 30 minutes",
           "60": "after 1 hour", "240": "after 4 hours", "1440": "after 1 day"}  # fmt: skip
 _MINUTE_MS = 60 * US_PER_S // US_PER_MS
 
 
-async def reach_values(request: Request, here: ScopedState) -> dict[str, Any]:
+async def reach_values(request: Request, state: ScopedState) -> dict[str, Any]:
     """What the template `_reach.html` shows: a person's own addresses, and for admins everybody's."""
     channels = request.app.state.channels.kinds
-    is_keeper = here.who.may(Permission.PEOPLE)
+    is_keeper = state.principal.may(Permission.PEOPLE)
     if not channels:
         reach = []
     elif is_keeper:
-        reach = await here.services.addresses.all()
+        reach = await state.services.addresses.all()
     else:
-        reach = [await here.services.addresses.get(here.who.name)]
+        reach = [await state.services.addresses.get(state.principal.name)]
     return {"reach": reach, "channels": channels, "delays": DELAYS, "keeps_reach": is_keeper, "sent": Given()}
 
 
 @router.get(PATH)
-async def reach_page(request: Request, here: Here, who: Anybody) -> HTMLResponse:
+async def reach_page(request: Request, state: RequestState, principal: AnyUser) -> HTMLResponse:
     """The addresses, and a form for a new one."""
-    return await _page(request, here)
+    return await _page(request, state)
 
 
 async def _page(
     request: Request,
-    here: ScopedState,
+    state: ScopedState,
     *,
     problem: OSProtocolError | None = None,
     sent: dict[str, str] | None = None,
     tested: list[ReachTest] | None = None,
 ) -> HTMLResponse:
-    values = {**await reach_values(request, here), "sent": Given(sent or {})}
+    values = {**await reach_values(request, state), "sent": Given(sent or {})}
     status = 200 if problem is None else problem.http_status
     headers = {"Cache-Control": "no-store"}
     return await render(
@@ -63,28 +63,28 @@ async def _page(
 
 
 @router.post(PATH)
-async def change_reach(request: Request, here: Here, who: Anybody) -> Response:
+async def change_reach(request: Request, state: RequestState, principal: AnyUser) -> Response:
     """Add or remove an address, or try all of somebody's."""
     form = await request.form(max_files=0)
     sent = {name: str(value).strip() for name, value in form.items()}
     given = Given(sent)
-    owner = given["owner"] or who.name
+    owner = given["owner"] or principal.name
     try:
-        if identity(owner) != identity(who.name):
-            who.check(Permission.PEOPLE)
+        if identity(owner) != identity(principal.name):
+            principal.check(Permission.PEOPLE)
         if given["action"] == "test":
-            return await _page(request, here, tested=await try_reach(request, here, owner))
-        who.check_session("change addresses for notifications")
-        known = (await here.services.addresses.get(owner)).addresses
+            return await _page(request, state, tested=await try_reach(request, state, owner))
+        principal.check_session("change addresses for notifications")
+        known = (await state.services.addresses.get(owner)).addresses
         kept = [one for one in known if (one.channel, one.to) != (given["channel"], given["to"])]
         if given["action"] == "add":
             kept.append(_address(given))
         elif given["action"] != "remove":
             raise InvalidOptionError("action", f"{given['action'][:40]!r} does not exist")
-        with acting_as(who):
-            await here.services.addresses.set(owner, kept, by=who.name)
+        with acting_as(principal):
+            await state.services.addresses.set(owner, kept, by=principal.name)
     except OSProtocolError as error:
-        return await _page(request, here, problem=error, sent=sent)
+        return await _page(request, state, problem=error, sent=sent)
     return see("/settings?done=saved#reach")
 
 

@@ -17,23 +17,25 @@ from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import Given, render
 from osprotocol.server.console.requests.answering import title_of
 from osprotocol.server.console.routing import page_router, see
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 
 router = page_router()
 
-Keeper = Annotated[Principal, allow(Permission.PEOPLE)]
+UserAdmin = Annotated[Principal, allow(Permission.PEOPLE)]
 _FIELDS = ("from", "to", "request", "reason")
 _LISTED = 50
 
 
 @router.get("/settings/reassign")
-async def reassign_page(request: Request, here: Here, who: Keeper) -> HTMLResponse:
+async def reassign_page(request: Request, state: RequestState, principal: UserAdmin) -> HTMLResponse:
     """The form, with the requests that wait for the person in ``from``, or with the one in ``request``."""
-    return await _page(request, here, Given({name: request.query_params.get(name, "") for name in ("from", "request")}))
+    return await _page(
+        request, state, Given({name: request.query_params.get(name, "") for name in ("from", "request")})
+    )
 
 
 @router.post("/settings/reassign")
-async def reassign_in_console(request: Request, here: Here, who: Keeper) -> Response:
+async def reassign_in_console(request: Request, state: RequestState, principal: UserAdmin) -> Response:
     """Reassign, and show what came of each request."""
     form = await request.form(max_files=0, max_fields=10)
     sent = Given({name: str(form.get(name, "")).strip() for name in _FIELDS})
@@ -41,34 +43,36 @@ async def reassign_in_console(request: Request, here: Here, who: Keeper) -> Resp
         for name in ("from", "to"):
             if not sent[name]:
                 raise InvalidOptionError(name, "enter a name")
-        with acting_as(who):
+        with acting_as(principal):
             only, reason = sent["request"] or None, sent["reason"] or None
-            results = await here.services.reassignment.reassign(sent["from"], sent["to"], only, reason, by=who.name)
+            results = await state.services.reassignment.reassign(
+                sent["from"], sent["to"], only, reason, by=principal.name
+            )
     except OSProtocolError as error:
-        return await _page(request, here, sent, problem=error)
+        return await _page(request, state, sent, problem=error)
     if only is not None and results:
         return see(f"/requests/{quote(results[0].request_id, safe='')}")
-    return await _page(request, here, sent, results=results)
+    return await _page(request, state, sent, results=results)
 
 
 async def _page(
     request: Request,
-    here: ScopedState,
+    state: ScopedState,
     values: Given,
     *,
     problem: OSProtocolError | None = None,
     results: list[Reassignment] | None = None,
 ) -> HTMLResponse:
-    only = await here.engine.find_request(values["request"]) if values["request"] else None
-    waiting = await here.services.open_requests.waiting_for(values["from"]) if values["from"] and only is None else []
+    only = await state.engine.find_request(values["request"]) if values["request"] else None
+    waiting = await state.services.open_requests.waiting_for(values["from"]) if values["from"] and only is None else []
     titles = {} if only is None else {only.id: title_of(only)}
 
     async def add_title(request_id: str) -> None:
         with suppress(RequestNotFoundError, RunNotFoundError):  # deleted meanwhile
-            titles[request_id] = title_of(await here.engine.find_request(request_id))
+            titles[request_id] = title_of(await state.engine.find_request(request_id))
 
     await asyncio.gather(*(add_title(one.request_id) for one in waiting[:_LISTED]))
-    users = await here.services.users.all()
+    users = await state.services.users.all()
     return await render(
         request,
         "reassign.html",

@@ -33,18 +33,18 @@ from osprotocol.server.console.routing import page_router, see
 from osprotocol.server.console.schema_forms.entries import Entries, entries_in, first_of
 from osprotocol.server.eligibility import InboxFilter, has_answered, next_of
 from osprotocol.server.http.files import file_response
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 
 router = page_router()
 
 
-async def _find(here: ScopedState, request_id: str) -> Request:
+async def _find(state: ScopedState, request_id: str) -> Request:
     """What people are asked under an id.
 
     Raises:
         RequestNotFoundError: there is nothing, or nothing for people: a program sends a message.
     """
-    found = await here.engine.find_request(request_id)
+    found = await state.engine.find_request(request_id)
     if found.kind == "message":
         raise RequestNotFoundError(found.run_id, request_id)
     return found
@@ -52,62 +52,71 @@ async def _find(here: ScopedState, request_id: str) -> Request:
 
 @router.get("/requests/{request_id}")
 async def request_page(
-    request_id: str, http: HttpRequest, here: Here, who: Annotated[Principal, answer_links.allow(Permission.READ)]
+    request_id: str,
+    http: HttpRequest,
+    state: RequestState,
+    principal: Annotated[Principal, answer_links.allow(Permission.READ)],
 ) -> Response:
     """A request by its address, for links in messages."""
-    if answer_links.FIELD in http.query_params and who.request is None:
+    if answer_links.FIELD in http.query_params and principal.request is None:
         return see(f"/requests/{quote(request_id, safe='')}")  # who is signed in needs no link, and passes none on
-    return await _show(http, here, await _find(here, request_id), Given())
+    return await _show(http, state, await _find(state, request_id), Given())
 
 
 @router.get("/requests/{request_id}/files/{sha256}")
 async def request_file(
-    request_id: str, sha256: str, here: Here, who: Annotated[Principal, answer_links.allow(Permission.READ)]
+    request_id: str,
+    sha256: str,
+    state: RequestState,
+    principal: Annotated[Principal, answer_links.allow(Permission.READ)],
 ) -> Response:
     """A file of a request. The link in a message opens those of its own request."""
-    return await file_response(here, request_id, sha256)
+    return await file_response(state, request_id, sha256)
 
 
 @router.post("/requests/{request_id}/answer")
 async def answer_request(
-    request_id: str, http: HttpRequest, here: Here, who: Annotated[Principal, answer_links.allow(Permission.RESPOND)]
+    request_id: str,
+    http: HttpRequest,
+    state: RequestState,
+    principal: Annotated[Principal, answer_links.allow(Permission.RESPOND)],
 ) -> Response:
     """Take an answer for the revision that the form was made for; anything else comes back with what was typed."""
-    asked, entries = await _find(here, request_id), await entries_in(http)
+    asked, entries = await _find(state, request_id), await entries_in(http)
     sent = Given({name: first_of(entries, name) for name in entries})
     changed = answering.form_of(asked, entries).edited(sent["decision"])
     is_current = sent["seen"] == asked.seen
     sheet = _sheet_of(asked, sent["decision"])
     if _is_unclear(asked, sent["decision"], entries):
-        return await _show(http, here, asked, sent, entries=entries, status=422)
+        return await _show(http, state, asked, sent, entries=entries, status=422)
     if changed is not None and is_current:
-        return await _show(http, here, asked, sent, entries=changed, sheet=sheet)
+        return await _show(http, state, asked, sent, entries=changed, sheet=sheet)
     if sent["decision"] == "approve" and not sent["viewed"] and asked.status == "open" and is_current:
-        folded = folded_in(answering.prompt_of(asked), answering.payload_of(asked, who))
+        folded = folded_in(answering.prompt_of(asked), answering.payload_of(asked, principal))
         if folded:
             trouble = f"Part of the data is collapsed: {folded}. Expand it or tick the box, then approve."
             place = f"viewed-{asked.id}"
             return await _show(
-                http, here, asked, sent, entries=entries, sheet=sheet, status=422, trouble=trouble, field=place
+                http, state, asked, sent, entries=entries, sheet=sheet, status=422, trouble=trouble, field=place
             )
     try:
         if changed is not None:
             raise StaleRequestError(asked.run_id, asked.id, sent["seen"][:90], asked.seen)
-        after = await answering.answer(here, asked, sent, entries)
+        after = await answering.answer(state, asked, sent, entries)
     except RequestNotFoundError:
         raise
     except (RequestError, NotPermittedError, UsageError) as error:
-        now = await here.engine.find_request(asked.id)
+        now = await state.engine.find_request(asked.id)
         problems = error.problems if isinstance(error, InvalidAnswerError) else ()
-        trouble, status = "" if problems else _in_words(error, now, who), error.http_status
+        trouble, status = "" if problems else _in_words(error, now, principal), error.http_status
         is_same = now.kind != "approval" or sent["seen"] == now.seen
         typed = entries if is_same else None  # a change of what is no longer asked would undo the other one
         return await _show(
-            http, here, now, sent, entries=typed, problems=problems, sheet=sheet, status=status, trouble=trouble
+            http, state, now, sent, entries=typed, problems=problems, sheet=sheet, status=status, trouble=trouble
         )
-    if who.request is not None:
+    if principal.request is not None:
         return see(request_by_link.address_of(after.id, sent[answer_links.FIELD]))
-    return await _thanks(here, after, sent["from"], inbox.filter_in(http))
+    return await _thanks(state, after, sent["from"], inbox.filter_in(http))
 
 
 def _sheet_of(request: Request, decision: str) -> str:
@@ -124,46 +133,44 @@ def _is_unclear(request: Request, decision: str, entries: Entries) -> bool:
 
 @router.post("/requests/{request_id}/delegate")
 async def delegate_request(
-    request_id: str, http: HttpRequest, here: Here, who: Annotated[Principal, allow(Permission.ANSWER)]
+    request_id: str, http: HttpRequest, state: RequestState, principal: Annotated[Principal, allow(Permission.ANSWER)]
 ) -> Response:
     """Let another person answer; what is wrong with that is said beside the request."""
-    asked, entries = await _find(here, request_id), await entries_in(http)
+    asked, entries = await _find(state, request_id), await entries_in(http)
     sent = Given({name: first_of(entries, name) for name in entries})
     try:
-        after = await answering.delegate(here, asked, sent["to"], sent["reason"])
+        after = await answering.delegate(state, asked, sent["to"], sent["reason"])
     except RequestNotFoundError:
         raise
     except (RequestError, NotPermittedError, UsageError) as error:
-        now = await here.engine.find_request(asked.id)
+        now = await state.engine.find_request(asked.id)
         said = {"trouble": str(error), "field": f"to-{now.id}", "to": sent["to"], "status": error.http_status}
-        return await _show(http, here, now, sent, entries=None, problems=(), sheet="delegate", **said)
+        return await _show(http, state, now, sent, entries=None, problems=(), sheet="delegate", **said)
     return see(f"/requests/{quote(after.id, safe='')}")
 
 
-async def _thanks(here: ScopedState, after: Request, came_from: str, only: InboxFilter) -> Response:
+async def _thanks(state: ScopedState, after: Request, came_from: str, only: InboxFilter) -> Response:
     """Where the answer leads: back to the run, on to the next request, or to the receipt."""
     if came_from == "run":
         return see(f"/runs/{quote(after.run_id, safe='')}?{urlencode({'was': after.id})}")
     if came_from in ("mine", "all"):
-        following = await next_of(here, came_from, after, only)
+        following = await next_of(state, came_from, after, only)
         place = {"view": came_from, **only.query, **({"at": following} if following else {}), "was": after.id}
         return see(f"/inbox?{urlencode(place)}")
     return see(f"/requests/{quote(after.id, safe='')}")
 
 
-def _in_words(error: OSProtocolError, now: Request, who: Principal) -> str:
+def _in_words(error: OSProtocolError, now: Request, principal: Principal) -> str:
     match error:
-        case RequestClosedError() | VoteConflictError() if has_answered(who, now):
-            return (
-                f"{receipt(now, who.name)} before, maybe in another tab. This answer was not recorded{error._addition}."
-            )
+        case RequestClosedError() | VoteConflictError() if has_answered(principal, now):
+            return f"{receipt(now, principal.name)} before, maybe in another tab. This answer was not recorded{error._addition}."
         case StaleRequestError():
             return (
                 "This request changed after you opened it, so your answer was not recorded. "
                 "Read the new version below, then answer again."
             )
         case RequestClosedError():
-            return f"{receipt(now, who.name)}. Your answer came too late and was not recorded{error._addition}."
+            return f"{receipt(now, principal.name)}. Your answer came too late and was not recorded{error._addition}."
         case _:
             text = without_request_prefix(str(error), now.id)
             return f"Your answer was not recorded: {text}."
@@ -171,7 +178,7 @@ def _in_words(error: OSProtocolError, now: Request, who: Principal) -> str:
 
 async def _show(
     http: HttpRequest,
-    here: ScopedState,
+    state: ScopedState,
     request: Request,
     sent: Given,
     *,
@@ -185,7 +192,7 @@ async def _show(
     The sheet from which it was answered is open again, unless the page behind it has to be read first.
     """
     question = await question_of(
-        here,
+        state,
         request,
         entries=entries,
         problems=problems,
@@ -193,12 +200,12 @@ async def _show(
         sheet=sheet,
         is_sheet_open=sheet == "delegate" or sent["seen"] == request.seen,
     )
-    if here.who.request is not None:
+    if state.principal.request is not None:
         code = sent[answer_links.FIELD] or http.query_params[answer_links.FIELD]
-        return await request_by_link.show(http, here.who, question, code, **values)
+        return await request_by_link.show(http, state.principal, question, code, **values)
     if sent["from"] in ("mine", "all"):
-        return await inbox.show(http, here, sent["from"], question, **values)
+        return await inbox.show(http, state, sent["from"], question, **values)
     unable = dict(question.obstacles.unable)
-    unreached = [name for name in await here.services.addresses.unreached(request) if name not in unable]
+    unreached = [name for name in await state.services.addresses.unreached(request) if name not in unable]
     page = {"trouble": "", "field": "", "came_from": sent["from"] or "request", "unreached": unreached, **values}
     return await render(http, "request.html", question=question, **page)

@@ -23,12 +23,12 @@ def address_of(request_id: str, code: str) -> str:
     return f"/requests/{quote(request_id, safe='')}?{urlencode({FIELD: code})}"
 
 
-async def show(http: Request, who: Principal, question: Question, code: str, **values: Any) -> HTMLResponse:
+async def show(http: Request, principal: Principal, question: Question, code: str, **values: Any) -> HTMLResponse:
     """Render the request with its answer form, or only its outcome once it is answered.
 
     Args:
         http: the HTTP request.
-        who: the owner of the link.
+        principal: the owner of the link.
         question: the request to show.
         code: of the link.
         values: template variables, and the status of the response.
@@ -44,8 +44,8 @@ async def show(http: Request, who: Principal, question: Question, code: str, **v
         http,
         "request_by_link.html",
         headers=headers,
-        question=replace(question, payload=payload_of(question.request, who, code)),
-        name=who.name,
+        question=replace(question, payload=payload_of(question.request, principal, code)),
+        name=principal.name,
         link_code=code,
         sign_in=f"/sign-in?{urlencode({'next': request_path})}",
         **page,

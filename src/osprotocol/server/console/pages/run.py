@@ -30,7 +30,7 @@ from osprotocol.server.console.timelines.recent import LONG_EVENTS, recent_timel
 from osprotocol.server.console.timelines.timeline import Timeline, clocks
 from osprotocol.server.eligibility import answerable
 from osprotocol.server.http.prefix import url
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 
 router = page_router()
 
@@ -43,27 +43,27 @@ _LISTED_CHECKPOINTS = 3
 
 
 @router.get("/runs/{run_id}")
-async def run_page(run_id: str, request: Request, here: Here, who: Reader) -> HTMLResponse:
+async def run_page(run_id: str, request: Request, state: RequestState, principal: Reader) -> HTMLResponse:
     """The run's page."""
-    return await _page(request, here, await here.engine.get(run_id))
+    return await _page(request, state, await state.engine.get(run_id))
 
 
 async def _page(
     request: Request,
-    here: ScopedState,
+    state: ScopedState,
     update: Update,
     *,
     problem: OSProtocolError | None = None,
     values: dict[str, str] | None = None,
 ) -> HTMLResponse:
     run, open_requests, moment = update.read(), update.requests(), now(request)
-    timeline = await _timeline(request, here, run)
-    history, link = history_for(here.who), linker(request)
+    timeline = await _timeline(request, state, run)
+    history, link = history_for(state.principal), linker(request)
     tab = request.query_params.get("tab", "")
     tab = tab if tab in TABS or tab in history else "timeline"
-    mine = await answerable(here, open_requests)
-    offer = await offer_for_page(here, run, update)
-    child_counts, has_uncounted_children = await _count_children(here, run, timeline)
+    mine = await answerable(state, open_requests)
+    offer = await offer_for_page(state, run, update)
+    child_counts, has_uncounted_children = await _count_children(state, run, timeline)
     return await render(
         request,
         "run.html",
@@ -75,12 +75,14 @@ async def _page(
         # Also where a form comes back, which has another address.
         link=lambda **changes: url(f"/runs/{quote(run.id, safe='')}{link(**{'was': None} | changes)}"),
         headline=headline(run, open_requests, timeline, moment),
-        failure=await _failure(here, run, timeline),
-        alike=await _alike(here, run),
+        failure=await _failure(state, run, timeline),
+        alike=await _alike(state, run),
         child_counts=child_counts,
         has_uncounted_children=has_uncounted_children,
-        published=decode(await here.engine.state(run.id)),
-        checkpoints=await here.scoped.checkpoints(run.id, _LISTED_CHECKPOINTS) if timeline.may_have_checkpoints else [],
+        published=decode(await state.engine.state(run.id)),
+        checkpoints=await state.scoped.checkpoints(run.id, _LISTED_CHECKPOINTS)
+        if timeline.may_have_checkpoints
+        else [],
         saves_checkpoints=timeline.saves_checkpoints,
         clocks=clocks(timeline, moment),
         skipped=timeline.skipped,
@@ -89,90 +91,90 @@ async def _page(
         chapter_page=(run.chapter_event - 1) // EVENTS_PER_PAGE + 1,
         is_paused=is_paused(run),
         offer=offer,
-        saga_note=await _saga_note(here, run, offer),
-        may_steer=here.who.may(Permission.STEER),
-        can_start=here.who.may(Permission.START) and run.workflow in here.engine._catalog().names,
+        saga_note=await _saga_note(state, run, offer),
+        may_steer=state.principal.may(Permission.STEER),
+        can_start=state.principal.may(Permission.START) and run.workflow in state.engine._catalog().names,
         answerable=mine,
-        question=await question_of(here, mine[0], run=run) if mine else None,
+        question=await question_of(state, mine[0], run=run) if mine else None,
         open_requests=open_requests,
-        successor=await _successor(here, run),
-        answered=await answered_last(here, request.query_params.get("was")),
-        address=here.address,
+        successor=await _successor(state, run),
+        answered=await answered_last(state, request.query_params.get("was")),
+        address=state.address,
         problem=None if problem is None else rejection_text(problem.code, str(problem), run.id),
         values=Given(values or {}),
-        notice=await _notice(here, run, request.query_params.get("done", "")),
-        **await tab_variables(tab, request, here, run, timeline),
+        notice=await _notice(state, run, request.query_params.get("done", "")),
+        **await tab_variables(tab, request, state, run, timeline),
     )
 
 
-async def _saga_note(here: ScopedState, run: RunSnapshot, offer: Offer) -> str:
+async def _saga_note(state: ScopedState, run: RunSnapshot, offer: Offer) -> str:
     """Return what a retry will do with the sagas that have rolled back, if the run can be retried."""
     can_be_retried = "retry" in available_actions(run) and "retry" not in offer.obstacle_by_action
-    return before_retry(await previews_of(here).repeated_sagas(run.id)) if can_be_retried else ""
+    return before_retry(await previews_of(state).repeated_sagas(run.id)) if can_be_retried else ""
 
 
-async def _notice(here: ScopedState, run: RunSnapshot, done: str) -> str | None:
+async def _notice(state: ScopedState, run: RunSnapshot, done: str) -> str | None:
     """Return what the page says about the action that led to it."""
     if done == "retried" and run.origin is not None and run.origin.kind == "retry":
-        return after_retry(await previews_of(here).repeated_sagas(run.origin.run_id, run.id))
+        return after_retry(await previews_of(state).repeated_sagas(run.origin.run_id, run.id))
     return notice_of(done, run)
 
 
-async def _timeline(request: Request, here: ScopedState, run: RunSnapshot) -> Timeline:
+async def _timeline(request: Request, state: ScopedState, run: RunSnapshot) -> Timeline:
     """Return the end of a long run if that has what the address asks for, and else the whole chapter."""
     query = request.query_params
-    recent = None if query.get("whole") or query.get("only") else await recent_timeline(here.engine, run)
+    recent = None if query.get("whole") or query.get("only") else await recent_timeline(state.engine, run)
     if recent is not None and ("step" not in query or recent.find(query["step"])):
         return recent
     timeline: Timeline = await request.app.state.timelines.read(
-        here.engine,
+        state.engine,
         run.id,
         run.created_at,
         after=run.chapter_event - 1,
-        fully=sees_redacted(here.who),
-        workflows=here.who.workflows,
+        fully=sees_redacted(state.principal),
+        workflows=state.principal.workflows,
     )
     return timeline
 
 
-async def _count_children(here: ScopedState, run: RunSnapshot, timeline: Timeline) -> tuple[dict[str, int], bool]:
+async def _count_children(state: ScopedState, run: RunSnapshot, timeline: Timeline) -> tuple[dict[str, int], bool]:
     """Return the number of unfinished child runs by activity, and whether there are too many to count all."""
     may_have_children = timeline.skipped or any(bar.kind == "child" and not bar.outcome for bar in timeline.bars)
     if run.status.is_final or not may_have_children:
         return {}, False
-    children, has_more = await here.scoped.unfinished_children(run.id, _COUNTED_CHILDREN)
+    children, has_more = await state.scoped.unfinished_children(run.id, _COUNTED_CHILDREN)
     return count_activities(child.activity for child in children), has_more
 
 
-async def _failure(here: ScopedState, run: RunSnapshot, timeline: Timeline) -> Failure | None:
+async def _failure(state: ScopedState, run: RunSnapshot, timeline: Timeline) -> Failure | None:
     bar = cause_of(run, timeline)
-    events = [] if bar is None or not bar.event else await here.engine.read_events(run.id, bar.event - 1, 1)
+    events = [] if bar is None or not bar.event else await state.engine.read_events(run.id, bar.event - 1, 1)
     return failure_of(run, timeline, data_of(events))
 
 
-async def _alike(here: ScopedState, run: RunSnapshot) -> int:
+async def _alike(state: ScopedState, run: RunSnapshot) -> int:
     """How many other runs failed for the same reason in the last 24 hours and have not been retried."""
     if run.failure is None:
         return 0
-    found = await here.engine.failures(Filter(workflow=run.workflow, failure=run.failure), 1)
+    found = await state.engine.failures(Filter(workflow=run.workflow, failure=run.failure), 1)
     is_recent = run.ended_at is not None and run.ended_at >= found.start
     return found.runs - (is_recent and run.successor is None and run.parent_id is None)
 
 
-async def _successor(here: ScopedState, run: RunSnapshot) -> RunSnapshot | None:
+async def _successor(state: ScopedState, run: RunSnapshot) -> RunSnapshot | None:
     try:
-        return None if run.successor is None else (await here.engine.get(run.successor)).read()
+        return None if run.successor is None else (await state.engine.get(run.successor)).read()
     except OSProtocolError:
         return None
 
 
 @router.get("/runs/{run_id}/log.txt")
-async def log_file(run_id: str, here: Here, who: Reader) -> Response:
+async def log_file(run_id: str, state: RequestState, principal: Reader) -> Response:
     """All lines of the run's log, as text."""
-    run_id = (await here.engine.get(run_id)).run_id
+    run_id = (await state.engine.get(run_id)).run_id
 
     async def text() -> AsyncIterator[bytes]:
-        async for lines in whole_log(here.engine, run_id):
+        async for lines in whole_log(state.engine, run_id):
             yield "".join(log_text(line) + "\n" for line in lines).encode("utf-8", "backslashreplace")
 
     headers = {"Content-Disposition": f'attachment; filename="{run_id}.log"'}
@@ -184,34 +186,40 @@ async def log_file(run_id: str, here: Here, who: Reader) -> Response:
 
 @router.post("/runs/{run_id}/{action}")
 async def steer(
-    run_id: str, action: Action, request: Request, here: Here, who: Annotated[Principal, allow(Permission.STEER)]
+    run_id: str,
+    action: Action,
+    request: Request,
+    state: RequestState,
+    principal: Annotated[Principal, allow(Permission.STEER)],
 ) -> Response:
     """Pause, resume, cancel, retry or fork, as a button of the run's page asks."""
-    execution = await here.client.get(run_id)
+    execution = await state.client.get(run_id)
     form = await request.form(max_files=0)
     values = Given({key: value for key, value in form.items() if isinstance(value, str) and key != "csrf"})
     reason, there = values["reason"].strip() or None, execution.id
     try:
-        with acting_as(who):
+        with acting_as(principal):
             match action:
                 case "pause":
-                    await execution.pause(reason, by=who.name)
+                    await execution.pause(reason, by=principal.name)
                     done = "paused"
                 case "resume":
-                    await execution.resume(by=who.name)
+                    await execution.resume(by=principal.name)
                     done = "resumed"
                 case "cancel":
-                    done = await execution.cancel(reason, by=who.name, graceful=False if values["force"] else None)
+                    done = await execution.cancel(
+                        reason, by=principal.name, graceful=False if values["force"] else None
+                    )
                 case "retry":
                     there, done = (await execution.retry(again=bool(values["again"]))).id, "retried"
                 case "retry-now":
-                    await execution.retry_now(by=who.name)
+                    await execution.retry_now(by=principal.name)
                     done = "woken"
                 case "fork":
                     there, done = (await execution.fork(values["after_step"] or None)).id, "forked"
                 case _:
                     assert_never(action)
     except OSProtocolError as error:
-        again = await here.engine.get(execution.id)
-        return await _page(request, here, again, problem=error, values={**values, "action": action})
+        again = await state.engine.get(execution.id)
+        return await _page(request, state, again, problem=error, values={**values, "action": action})
     return see(f"/runs/{quote(there)}?done={done}")

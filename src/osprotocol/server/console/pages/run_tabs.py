@@ -35,37 +35,37 @@ EVENTS_PER_PAGE = 100
 _MAX_AUDIT_ENTRIES = 200
 
 
-def history_for(who: Principal) -> dict[str, str]:
+def history_for(principal: Principal) -> dict[str, str]:
     """Return the history filters that a principal may use."""
-    return {key: label for key, label in HISTORY.items() if key != "audit" or who.may(Permission.AUDIT)}
+    return {key: label for key, label in HISTORY.items() if key != "audit" or principal.may(Permission.AUDIT)}
 
 
 async def tab_variables(
-    tab: str, request: Request, here: ScopedState, run: RunSnapshot, timeline: Timeline
+    tab: str, request: Request, state: ScopedState, run: RunSnapshot, timeline: Timeline
 ) -> dict[str, Any]:
     """Return the template variables of a tab."""
     match tab:
         case "logs":
-            return {"logs": await _log(request, here, run)}
+            return {"logs": await _log(request, state, run)}
         case "values":
-            return await _values(here, run)
+            return await _values(state, run)
         case "requests":
             request_filter, cursor = RequestFilter(open=None, run_id=run.id), request.query_params.get("cursor")
-            return {"asked": await here.engine.requests(request_filter, limits.PAGE_SIZE_DEFAULT, cursor)}
+            return {"asked": await state.engine.requests(request_filter, limits.PAGE_SIZE_DEFAULT, cursor)}
         case "events":
-            return await _events(request, here, run)
+            return await _events(request, state, run)
         case "audit":
-            return {"entries": (await read_audit(here, run=run.id, limit=_MAX_AUDIT_ENTRIES))[0]}
+            return {"entries": (await read_audit(state, run=run.id, limit=_MAX_AUDIT_ENTRIES))[0]}
         case _:
-            return await _timeline(request, here, run, timeline)
+            return await _timeline(request, state, run, timeline)
 
 
-async def _log(request: Request, here: ScopedState, run: RunSnapshot) -> LogPage:
+async def _log(request: Request, state: ScopedState, run: RunSnapshot) -> LogPage:
     query, after = request.query_params, number_in(request, "after")
     if after is not None:  # the page's script is following the log: only new lines
-        return LogPage(await here.engine.logs(run.id, after, LINES_PER_PAGE))
+        return LogPage(await state.engine.logs(run.id, after, LINES_PER_PAGE))
     return await log_page(
-        here.engine,
+        state.engine,
         run,
         level=query.get("level", ""),
         text=query.get("q", ""),
@@ -74,11 +74,11 @@ async def _log(request: Request, here: ScopedState, run: RunSnapshot) -> LogPage
     )
 
 
-async def _values(here: ScopedState, run: RunSnapshot) -> dict[str, Any]:
-    first, last = await here.engine.read_events(run.id, run.chapter_event - 1, 1), list[Event]()
+async def _values(state: ScopedState, run: RunSnapshot) -> dict[str, Any]:
+    first, last = await state.engine.read_events(run.id, run.chapter_event - 1, 1), list[Event]()
     if run.status is RunStatus.COMPLETED:
-        last = await here.engine.read_events(run.id, 0, -1)
-    children = await here.engine.list_runs(Filter(parent_id=run.id), limits.PAGE_SIZE_DEFAULT, None)
+        last = await state.engine.read_events(run.id, 0, -1)
+    children = await state.engine.list_runs(Filter(parent_id=run.id), limits.PAGE_SIZE_DEFAULT, None)
     return {
         "input": data_of(first).get("input"),
         "large_input": first[-1].large if first else None,
@@ -89,19 +89,19 @@ async def _values(here: ScopedState, run: RunSnapshot) -> dict[str, Any]:
     }
 
 
-async def _events(request: Request, here: ScopedState, run: RunSnapshot) -> dict[str, Any]:
+async def _events(request: Request, state: ScopedState, run: RunSnapshot) -> dict[str, Any]:
     pages = max(1, -(-run.event // EVENTS_PER_PAGE))
     page = min(max(number_in(request, "page") or pages, 1), pages)
     before = (page - 1) * EVENTS_PER_PAGE
-    found = await here.engine.read_events(run.id, before, EVENTS_PER_PAGE)
+    found = await state.engine.read_events(run.id, before, EVENTS_PER_PAGE)
     # If events of earlier chapters were deleted, the read returns events that belong on a later page.
     events = [event for event in found if event.number <= before + EVENTS_PER_PAGE]
     return {"events": events, "page": page, "pages": pages}
 
 
-async def _timeline(request: Request, here: ScopedState, run: RunSnapshot, timeline: Timeline) -> dict[str, Any]:
+async def _timeline(request: Request, state: ScopedState, run: RunSnapshot, timeline: Timeline) -> dict[str, Any]:
     query = request.query_params
-    outline_by_id = await here.scoped.outlines([bar.run_id for bar in timeline.bars if bar.run_id])
+    outline_by_id = await state.scoped.outlines([bar.run_id for bar in timeline.bars if bar.run_id])
     timeline = timeline.with_runs(outline_by_id)
     chosen, cause = timeline.find(query["step"]) if "step" in query else None, cause_of(run, timeline)
     selected = chosen or cause
@@ -119,28 +119,28 @@ async def _timeline(request: Request, here: ScopedState, run: RunSnapshot, timel
         "shows_unfinished_runs": not all(outline.has_ended for outline in outline_by_id.values()),
         "selected": selected,
         "is_chosen": chosen is not None,
-        "checkpoint": await _checkpoint_of(here, run, timeline, selected),
-        "detail": None if selected is None else await _detail(here, run, selected, is_cause=selected is cause),
-        "fork_point": await _fork_point(here, run, selected),
+        "checkpoint": await _checkpoint_of(state, run, timeline, selected),
+        "detail": None if selected is None else await _detail(state, run, selected, is_cause=selected is cause),
+        "fork_point": await _fork_point(state, run, selected),
     }
 
 
 async def _checkpoint_of(
-    here: ScopedState, run: RunSnapshot, timeline: Timeline, bar: Bar | None
+    state: ScopedState, run: RunSnapshot, timeline: Timeline, bar: Bar | None
 ) -> ShownCheckpoint | None:
     """Return the checkpoint from which the step of a bar would continue."""
     if bar is None or bar.kind != "step" or bar.outcome == "completed" or not timeline.may_have_checkpoints:
         return None
-    found = await here.scoped.checkpoints(run.id, 1, bar.key)
+    found = await state.scoped.checkpoints(run.id, 1, bar.key)
     return next((checkpoint for checkpoint in found if checkpoint.step == bar.name), None)
 
 
-async def _detail(here: ScopedState, run: RunSnapshot, bar: Bar, *, is_cause: bool) -> dict[str, Any]:
+async def _detail(state: ScopedState, run: RunSnapshot, bar: Bar, *, is_cause: bool) -> dict[str, Any]:
     """Return the details of one bar: its result or error, its request, and the available actions.
 
     The error that ended the run is shown further up the page, with the button that retries the step.
     """
-    engine = here.engine
+    engine = state.engine
     events = await engine.read_events(run.id, bar.event - 1, 1) if bar.event else []
     data = data_of(events)
     detail: dict[str, Any] = {"error": None, "request": None}
@@ -170,9 +170,9 @@ class ForkPoint(NamedTuple):
     obstacle: str = ""
 
 
-async def _fork_point(here: ScopedState, run: RunSnapshot, bar: Bar | None) -> ForkPoint:
+async def _fork_point(state: ScopedState, run: RunSnapshot, bar: Bar | None) -> ForkPoint:
     """Ask the engine about a fork after a bar. People read the result in the audit log, so a name is preferred."""
-    if bar is None or bar.position is None or not here.who.may(Permission.STEER):
+    if bar is None or bar.position is None or not state.principal.may(Permission.STEER):
         return ForkPoint()
     is_finished = bar.outcome not in ("", "abandoned", "failed", "cancelled") and bar.is_lasting
     if not is_finished or bar.kind == "attention":
@@ -180,8 +180,8 @@ async def _fork_point(here: ScopedState, run: RunSnapshot, bar: Bar | None) -> F
     # While the run continues, another step of that name may complete before the click.
     has_stable_name = run.status.is_final and bar.kind in ("step", "child")
     references = [bar.name, bar.position] if has_stable_name else [bar.position]
-    forks = {reference: Fork(here.who.name, reference) for reference in references}
-    obstacles, unchecked = (await previews_of(here).verdicts({run.id: forks}, FOR_ONE_RUN))[run.id]
+    forks = {reference: Fork(state.principal.name, reference) for reference in references}
+    obstacles, unchecked = (await previews_of(state).verdicts({run.id: forks}, FOR_ONE_RUN))[run.id]
     if bar.position in obstacles:
         return ForkPoint(obstacle=obstacles[bar.position].replace(repr(bar.position), "it"))
     is_name_accepted = has_stable_name and bar.name not in obstacles and not unchecked

@@ -22,7 +22,7 @@ from osprotocol.server.console.rendering import Given, now, render
 from osprotocol.server.console.routing import check_filters, linker, page_router
 from osprotocol.server.console.selection import FIELDS, PERIODS, TIMES, selected, without, written
 from osprotocol.server.console.summaries.chart import Chart, chart, columns_of
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 
 router = page_router()
 
@@ -47,7 +47,9 @@ class Picture:
 
 
 @router.get("/runs")
-async def runs_page(request: Request, here: Here, who: Annotated[Principal, allow(Permission.READ)]) -> HTMLResponse:
+async def runs_page(
+    request: Request, state: RequestState, principal: Annotated[Principal, allow(Permission.READ)]
+) -> HTMLResponse:
     """The list of runs; its filters are in the address."""
     query, moment = request.query_params, now(request)
     asked = {name: query[name].strip() for name in FIELDS if query.get(name, "").strip()}
@@ -55,12 +57,12 @@ async def runs_page(request: Request, here: Here, who: Annotated[Principal, allo
     try:
         check_filters(request, (*FIELDS, "cursor"))
         chosen = selected(query, moment)
-        page = await here.engine.list_runs(chosen, limits.PAGE_SIZE_DEFAULT, query.get("cursor"))
+        page = await state.engine.list_runs(chosen, limits.PAGE_SIZE_DEFAULT, query.get("cursor"))
     except InvalidOptionError as error:
         problem, chosen = error, selected(QueryParams(), moment)
-        page = await here.engine.list_runs(chosen, limits.PAGE_SIZE_DEFAULT, None)
-    picture = await _picture(request, here, chosen, moment)
-    statistics = await here.client.statistics()
+        page = await state.engine.list_runs(chosen, limits.PAGE_SIZE_DEFAULT, None)
+    picture = await _picture(request, state, chosen, moment)
+    statistics = await state.client.statistics()
     return await render(
         request,
         "runs.html",
@@ -68,24 +70,24 @@ async def runs_page(request: Request, here: Here, who: Annotated[Principal, allo
         problem=problem,
         page=page,
         picture=picture,
-        number=await _number(here, chosen, picture) if page.next_cursor else None,
+        number=await _number(state, chosen, picture) if page.next_cursor else None,
         chosen=chosen,
         asked=Given(asked),
         query=[(name, value) for name, value in query.multi_items() if value and name in FIELDS],
         without=without(query),
         any_time=dict.fromkeys(TIMES),
         statuses=[status.value for status in RunStatus],
-        workflows=sorted(set(here.engine._catalog().names) | {one.workflow for one in statistics.workflows}),
+        workflows=sorted(set(state.engine._catalog().names) | {one.workflow for one in statistics.workflows}),
         periods={name: period.words for name, period in PERIODS.items()},
         actions=actions_on(chosen.status),
-        offers=await offers_for(here, page.items) if who.may(Permission.STEER) else {},
-        may_steer=who.may(Permission.STEER),
-        may_start=who.may(Permission.START),
+        offers=await offers_for(state, page.items) if principal.may(Permission.STEER) else {},
+        may_steer=principal.may(Permission.STEER),
+        may_start=principal.may(Permission.START),
         paged="cursor" in query,
     )
 
 
-async def _number(here: ScopedState, chosen: Filter, picture: Picture | None) -> int | None:
+async def _number(state: ScopedState, chosen: Filter, picture: Picture | None) -> int | None:
     """How many runs the list has; None where only looking at each could tell.
 
     What ended is counted, but not what another run continues: that is so for lists of failed and cancelled runs.
@@ -96,11 +98,11 @@ async def _number(here: ScopedState, chosen: Filter, picture: Picture | None) ->
         return picture.runs
     if chosen != Filter(status=chosen.status, workflow=chosen.workflow, children=False, continued=False):
         return None
-    found = await here.engine.histogram(replace(chosen, ended_after=to_datetime(0)), 1)
+    found = await state.engine.histogram(replace(chosen, ended_after=to_datetime(0)), 1)
     return found.columns[0].failed + found.columns[0].cancelled
 
 
-async def _picture(request: Request, here: ScopedState, chosen: Filter, moment: datetime) -> Picture | None:
+async def _picture(request: Request, state: ScopedState, chosen: Filter, moment: datetime) -> Picture | None:
     """When these runs ended. None if none has, for a text, and for what this person may not count."""
     if (
         chosen.text
@@ -113,7 +115,7 @@ async def _picture(request: Request, here: ScopedState, chosen: Filter, moment: 
     start = chosen.ended_after or max(chosen.started_after or end - _USUAL, end - PERIODS["30d"].length)
     columns = _COLUMNS.get(end - start, _COLUMNS[timedelta(days=1)])
     try:
-        found = await here.engine.histogram(replace(chosen, ended_after=start), columns)
+        found = await state.engine.histogram(replace(chosen, ended_after=start), columns)
     except (InvalidOptionError, NotPermittedError):
         return None
     link = linker(request)

@@ -20,7 +20,7 @@ from osprotocol.server.console.routing import page_router, see
 from osprotocol.server.console.submitting import Submission
 from osprotocol.server.console.summaries.schedules import TITLE_BY_GROUP, ScheduleRow, grouped
 from osprotocol.server.routes.schedules import find_schedule
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 
 router = page_router()
 
@@ -35,57 +35,59 @@ _OVERLAPS = {
 
 
 @router.get("/schedules")
-async def schedules_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
+async def schedules_page(request: Request, state: RequestState, principal: Reader) -> HTMLResponse:
     """All schedules, with the next time and the last run of each. Those that need attention come first."""
-    groups = grouped(await _rows(here))
+    groups = grouped(await _rows(state))
     return await render(request, "schedules.html", groups=groups, titles=TITLE_BY_GROUP, once=Ids().secret())
 
 
 @router.get("/schedules/{name}")
-async def schedule_page(name: str, request: Request, here: Here, who: Reader) -> HTMLResponse:
+async def schedule_page(name: str, request: Request, state: RequestState, principal: Reader) -> HTMLResponse:
     """One schedule: its next times, its last runs, and what it skipped or missed."""
-    return await _show(request, here, name)
+    return await _show(request, state, name)
 
 
 @router.post("/schedules/{name}/trigger")
-async def trigger(name: str, request: Request, here: Here, who: Starter) -> Response:
+async def trigger(name: str, request: Request, state: RequestState, principal: Starter) -> Response:
     """Start one run now and lead to it. A run is cancelled only if the form has named it; otherwise the page asks."""
     form = await request.form(max_files=0)
-    row = await _row(here, name)
-    submission = Submission(here, str(form.get("once", "")), f"schedule {name}")
+    row = await _row(state, name)
+    submission = Submission(state, str(form.get("once", "")), f"schedule {name}")
     cancels_unannounced = row.replaced_run not in (None, form.get("cancels"))
     if cancels_unannounced and await submission.earlier_run() is None:
         return see(f"/schedules/{quote(name, safe='')}?{urlencode({'sheet': f'run-{name}'})}")
     try:
-        run_id = await submission.start_once(lambda: here.engine.trigger(name, who.name))
+        run_id = await submission.start_once(lambda: state.engine.trigger(name, principal.name))
     except (RunError, UsageError) as error:
-        return await _show(request, here, name, error)
+        return await _show(request, state, name, error)
     return see(f"/runs/{quote(run_id, safe='')}?done=started")
 
 
 @router.post("/schedules/{name}/{action}")
-async def change(name: str, action: Literal["pause", "resume"], here: Here, who: Starter) -> Response:
+async def change(name: str, action: Literal["pause", "resume"], state: RequestState, principal: Starter) -> Response:
     """Pause or resume, as a button asks."""
-    schedule = await find_schedule(here, name)
-    with acting_as(who):
-        await here.engine.change_schedule(schedule.name, action, who.name)
+    schedule = await find_schedule(state, name)
+    with acting_as(principal):
+        await state.engine.change_schedule(schedule.name, action, principal.name)
     return see(f"/schedules/{quote(name, safe='')}?done=schedule-{action}d")
 
 
-async def _rows(here: ScopedState) -> list[ScheduleRow]:
-    return [ScheduleRow(info, details) for info, details in await here.scoped.schedules_with_details()]
+async def _rows(state: ScopedState) -> list[ScheduleRow]:
+    return [ScheduleRow(info, details) for info, details in await state.scoped.schedules_with_details()]
 
 
-async def _row(here: ScopedState, name: str) -> ScheduleRow:
-    for row in await _rows(here):
+async def _row(state: ScopedState, name: str) -> ScheduleRow:
+    for row in await _rows(state):
         if row.info.name == name:
             return row
     raise ScheduleNotFoundError(name)
 
 
-async def _show(request: Request, here: ScopedState, name: str, problem: OSProtocolError | None = None) -> HTMLResponse:
-    row = await _row(here, name)
-    runs = await here.engine.list_runs(Filter(labels={SCHEDULE_LABEL: name}), _RECENT, None)
+async def _show(
+    request: Request, state: ScopedState, name: str, problem: OSProtocolError | None = None
+) -> HTMLResponse:
+    row = await _row(state, name)
+    runs = await state.engine.list_runs(Filter(labels={SCHEDULE_LABEL: name}), _RECENT, None)
     zone = zone_for_display(row.info.zone)
     return await render(
         request,

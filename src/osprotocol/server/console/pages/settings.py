@@ -18,12 +18,12 @@ from osprotocol.server.console.pages.reach import reach_values
 from osprotocol.server.console.rendering import THEME_COOKIE, Given, now, render
 from osprotocol.server.console.routing import page_router, see
 from osprotocol.server.routes.people import ChangeUserBody, NewTokenBody, check_new_token, own_tokens
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 
 router = page_router()
 
-Anybody = Annotated[Principal, allow(Permission.OWN)]
-Keeper = Annotated[Principal, allow(Permission.PEOPLE)]
+AnyUser = Annotated[Principal, allow(Permission.OWN)]
+UserAdmin = Annotated[Principal, allow(Permission.PEOPLE)]
 ABSENCES = {"1": "1 day", "3": "3 days", "7": "1 week", "14": "2 weeks", "21": "3 weeks", "28": "4 weeks"}
 """By days from now: a browser without script does not say in which time zone it is."""
 LIFETIMES = {"7": "7 days", "30": "30 days", "90": "90 days", "365": "1 year", "": "never"}
@@ -31,14 +31,14 @@ _YEAR_S = 365 * 86_400
 
 
 @router.get("/settings")
-async def settings_page(request: Request, here: Here, who: Anybody) -> HTMLResponse:
+async def settings_page(request: Request, state: RequestState, principal: AnyUser) -> HTMLResponse:
     """What a person can set."""
-    return await _page(request, here)
+    return await _page(request, state)
 
 
 async def _page(
     request: Request,
-    here: ScopedState,
+    state: ScopedState,
     *,
     problem: OSProtocolError | None = None,
     area: str = "",
@@ -46,7 +46,7 @@ async def _page(
     secret: str | None = None,
     invited: tuple[str, str] | None = None,
 ) -> HTMLResponse:
-    is_keeper, me = here.who.may(Permission.PEOPLE), await here.services.users.find(here.who.name)
+    is_keeper, me = state.principal.may(Permission.PEOPLE), await state.services.users.find(state.principal.name)
     shared = GRANTS[Role.VIEWER] | {Permission.RESPOND}  # whoever has it has a more exact one too
     return await render(
         request,
@@ -57,25 +57,25 @@ async def _page(
         area=area,
         values=Given(values or {}),
         roles=[role.value for role in Role],
-        own_roles=[role.value for role in Role if role in here.who.roles],
+        own_roles=[role.value for role in Role if role in state.principal.roles],
         grants={role.value: sorted(one.value for one in GRANTS[role] - shared) for role in Role},
-        tokens=list(reversed(await here.services.tokens.all() if is_keeper else await own_tokens(here))),
+        tokens=list(reversed(await state.services.tokens.all() if is_keeper else await own_tokens(state))),
         is_keeper=is_keeper,
-        users=await here.services.users.all() if is_keeper else [],
+        users=await state.services.users.all() if is_keeper else [],
         lifetimes=LIFETIMES,
         secret=secret,
         invited=invited,
         me=me,
         away=me.away if me is not None and me.away is not None and me.away.until > now(request) else None,
         absences=ABSENCES,
-        address=here.address,
-        **await device_values(here),
-        **await reach_values(request, here),
+        address=state.address,
+        **await device_values(state),
+        **await reach_values(request, state),
     )
 
 
 @router.post("/settings/theme")
-async def choose_theme(request: Request, who: Anybody) -> Response:
+async def choose_theme(request: Request, principal: AnyUser) -> Response:
     """Light, dark, or as the system says; kept in this browser."""
     chosen = str((await request.form(max_files=0)).get("theme", ""))
     response = see("/settings?done=saved#theme")
@@ -88,46 +88,48 @@ async def choose_theme(request: Request, who: Anybody) -> Response:
 
 
 @router.post("/settings/password")
-async def choose_password(request: Request, here: Here, who: Anybody) -> Response:
+async def choose_password(request: Request, state: RequestState, principal: AnyUser) -> Response:
     """Choose one's own password; whoever has one has to know it. It signs out everywhere else."""
     form = await request.form(max_files=0, max_fields=10)
     authenticator, address = authenticator_of(request), authenticator_of(request).address(request)
     try:
-        if who.session is None:
-            raise NotPermittedError(who.name, "choose a password with a token", "sign in with a browser")
-        authenticator.rate_limiter.begin_sign_in(address, who.name)
-        known = await here.services.users.password_hash_of(who.name)
+        if principal.session is None:
+            raise NotPermittedError(principal.name, "choose a password with a token", "sign in with a browser")
+        authenticator.rate_limiter.begin_sign_in(address, principal.name)
+        known = await state.services.users.password_hash_of(principal.name)
         if known is not None and not await authenticator.passwords.verify(str(form.get("current", "")), known):
             raise InvalidOptionError("current password", "is wrong")
-        authenticator.rate_limiter.record_sign_in(address, who.name)
+        authenticator.rate_limiter.record_sign_in(address, principal.name)
         chosen = str(form.get("password", ""))
         if chosen != str(form.get("again", "")):
             raise InvalidOptionError("password", "must be the same in both fields")
         hashed = await authenticator.passwords.hash(chosen)
-        with acting_as(who):
-            await here.services.users.change(who.name, password_hash=hashed, by=who.name)
+        with acting_as(principal):
+            await state.services.users.change(principal.name, password_hash=hashed, by=principal.name)
     except OSProtocolError as error:
-        return await _page(request, here, problem=error, area="password")
+        return await _page(request, state, problem=error, area="password")
     authenticator.notify_rights_changed()
     response = see("/settings?done=saved#password")
-    await authenticator.sessions.open(request, response, who.name)  # the password ended all sessions, this one too
+    await authenticator.sessions.open(
+        request, response, principal.name
+    )  # the password ended all sessions, this one too
     return response
 
 
 @router.post("/settings/away")
-async def choose_deputy(request: Request, here: Here, who: Anybody) -> Response:
+async def choose_deputy(request: Request, state: RequestState, principal: AnyUser) -> Response:
     """Let somebody answer in one's place for a while, or end that."""
     form = await request.form(max_files=0)
     deputy, days = str(form.get("deputy", "")).strip(), str(form.get("days", ""))
     try:
-        who.check_session("choose a deputy")
+        principal.check_session("choose a deputy")
         if days not in ABSENCES and form.get("action") != "back":
             raise InvalidOptionError("until", "choose one of the listed times")
         until = None if form.get("action") == "back" else now(request) + timedelta(days=int(days))
-        with acting_as(who):
-            await here.services.users.set_away(who.name, until, deputy, by=who.name)
+        with acting_as(principal):
+            await state.services.users.set_away(principal.name, until, deputy, by=principal.name)
     except OSProtocolError as error:
-        return await _page(request, here, problem=error, area="away", values={"deputy": deputy, "days": days})
+        return await _page(request, state, problem=error, area="away", values={"deputy": deputy, "days": days})
     return see("/settings?done=saved#away")
 
 
@@ -135,7 +137,7 @@ async def choose_deputy(request: Request, here: Here, who: Anybody) -> Response:
 
 
 @router.post("/settings/tokens")
-async def add_token(request: Request, here: Here, who: Anybody) -> HTMLResponse:
+async def add_token(request: Request, state: RequestState, principal: AnyUser) -> HTMLResponse:
     """Make a token for oneself. Its secret is on the page that answers, once."""
     form = await request.form(max_files=0)
     label, days = str(form.get("label", "")).strip(), str(form.get("days", "30"))
@@ -153,24 +155,24 @@ async def add_token(request: Request, here: Here, who: Anybody) -> HTMLResponse:
         body = NewTokenBody.model_validate(
             {"label": label, "roles": roles, "workflows": workflows or None, "expires_at": expires_at}
         )
-        check_new_token(who, body)
-        with acting_as(who):
-            _, secret = await here.services.tokens.add(
-                who.name, label, roles, workflows=body.workflows, expires_at=expires_at, by=who.name
+        check_new_token(principal, body)
+        with acting_as(principal):
+            _, secret = await state.services.tokens.add(
+                principal.name, label, roles, workflows=body.workflows, expires_at=expires_at, by=principal.name
             )
     except OSProtocolError as error:
-        return await _page(request, here, problem=error, area="token", values=values)
-    return await _page(request, here, secret=secret)
+        return await _page(request, state, problem=error, area="token", values=values)
+    return await _page(request, state, secret=secret)
 
 
 @router.post("/settings/tokens/{token_id}/revoke")
-async def revoke_token(token_id: str, request: Request, here: Here, who: Anybody) -> Response:
+async def revoke_token(token_id: str, request: Request, state: RequestState, principal: AnyUser) -> Response:
     """Refuse a token from now on: one's own or, for admins, anybody's."""
-    is_own = any(token.id == token_id for token in await own_tokens(here))
-    if not is_own and not who.may(Permission.PEOPLE):
+    is_own = any(token.id == token_id for token in await own_tokens(state))
+    if not is_own and not principal.may(Permission.PEOPLE):
         raise InvalidOptionError("token", f"you have no token {token_id[:40]!r}")
-    with acting_as(who):
-        await here.services.tokens.revoke(token_id, by=who.name)
+    with acting_as(principal):
+        await state.services.tokens.revoke(token_id, by=principal.name)
     authenticator_of(request).notify_rights_changed()
     return see("/settings?done=revoked#tokens")
 
@@ -179,7 +181,7 @@ async def revoke_token(token_id: str, request: Request, here: Here, who: Anybody
 
 
 @router.post("/settings/users")
-async def add_user(request: Request, here: Here, who: Keeper) -> Response:
+async def add_user(request: Request, state: RequestState, principal: UserAdmin) -> Response:
     """Let a person sign in; the page that answers has a link that signs the person in once."""
     form = await request.form(max_files=0)
     name, roles = str(form.get("name", "")).strip(), [str(role) for role in form.getlist("role")]
@@ -188,46 +190,48 @@ async def add_user(request: Request, here: Here, who: Keeper) -> Response:
             raise InvalidOptionError("roles", "choose at least one")
         if "/" in name:
             raise InvalidOptionError("name", "contains a slash")
-        with acting_as(who):
+        with acting_as(principal):
             groups, workflows = _lines(form.get("groups", "")), _names(form.get("workflows", ""))
-            user = await here.services.users.add(name, roles, groups=groups, workflows=workflows or None, by=who.name)
+            user = await state.services.users.add(
+                name, roles, groups=groups, workflows=workflows or None, by=principal.name
+            )
     except OSProtocolError as error:
         typed = {"name": name, "role": roles, **{field: str(form.get(field, "")) for field in ("groups", "workflows")}}
-        return await _page(request, here, problem=error, area="user", values=typed)
-    return await _with_link(request, here, user.name)
+        return await _page(request, state, problem=error, area="user", values=typed)
+    return await _with_link(request, state, user.name)
 
 
 @router.post("/settings/users/{name}")
-async def change_user(name: str, request: Request, here: Here, who: Keeper) -> Response:
+async def change_user(name: str, request: Request, state: RequestState, principal: UserAdmin) -> Response:
     """Change a person's roles, refuse or admit the person, or make a sign-in link."""
     form = await request.form(max_files=0)
     action, roles = str(form.get("action", "")), [str(role) for role in form.getlist("role")]
     try:
-        if await here.services.users.find(name) is None:
+        if await state.services.users.find(name) is None:
             raise InvalidOptionError("user", f"{name[:40]!r} does not exist")
         if action == "link":
-            return await _with_link(request, here, name)
+            return await _with_link(request, state, name)
         disabled = {"disable": True, "enable": False}.get(action)
         if disabled is None and (not roles or not set(roles) <= {role.value for role in Role}):
             raise InvalidOptionError("roles", "choose at least one of the roles")
         change = ChangeUserBody.model_validate({"roles": roles if disabled is None else None, "disabled": disabled})
         groups = _lines(form["groups"]) if disabled is None and "groups" in form else None
         workflows = _names(form["workflows"]) if disabled is None and "workflows" in form else None
-        with acting_as(who):
-            user = await here.services.users.change(
+        with acting_as(principal):
+            user = await state.services.users.change(
                 name,
                 roles=change.roles,
                 groups=groups,
                 workflows=workflows or None,
                 all_workflows=workflows == (),
                 disabled=disabled,
-                by=who.name,
+                by=principal.name,
                 keep_an_admin=True,
             )
     except OSProtocolError as error:
-        return await _page(request, here, problem=error, area="people")
+        return await _page(request, state, problem=error, area="people")
     authenticator_of(request).notify_rights_changed()
-    if (await here.services.open_requests.with_stranded(user)).stranded:
+    if (await state.services.open_requests.with_stranded(user)).stranded:
         return see(f"/settings/reassign?from={quote(user.name, safe='')}&done=saved")
     return see("/settings?done=saved#people")
 
@@ -242,7 +246,9 @@ def _names(text: object) -> tuple[str, ...]:
     return tuple(name.strip() for name in str(text).split(",") if name.strip())
 
 
-async def _with_link(request: Request, here: ScopedState, name: str) -> HTMLResponse:
-    with acting_as(here.who):
-        code = await here.services.links.create_sign_in(name, now(request) + SIGN_IN_LINK_LIFETIME, by=here.who.name)
-    return await _page(request, here, invited=(name, f"{here.address}/sign-in?code={quote(code)}"))
+async def _with_link(request: Request, state: ScopedState, name: str) -> HTMLResponse:
+    with acting_as(state.principal):
+        code = await state.services.links.create_sign_in(
+            name, now(request) + SIGN_IN_LINK_LIFETIME, by=state.principal.name
+        )
+    return await _page(request, state, invited=(name, f"{state.address}/sign-in?code={quote(code)}"))

@@ -17,7 +17,7 @@ from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import render
 from osprotocol.server.console.routing import page_router, see
 from osprotocol.server.http.prefix import url
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 
 router = page_router()
 
@@ -38,7 +38,7 @@ def local_path(text: object) -> str:
 
 
 @router.get("/sign-in", dependencies=[allow(Permission.PUBLIC)])
-async def show_sign_in(request: Request, here: Here) -> Response:
+async def show_sign_in(request: Request, state: RequestState) -> Response:
     """The form; with ``?code=`` a button that uses the link. Showing it changes nothing: scanners open links too."""
     there = local_path(request.query_params.get("next"))
     code = request.query_params.get("code", "")[:200]
@@ -55,44 +55,48 @@ async def show_sign_in(request: Request, here: Here) -> Response:
         account = authenticator_of(request).company.named_by_proxy(request)
         if account is not None:
             authenticator_of(request).rate_limiter.spend("sign-ins with a company account", account.subject)
-            return await enter(request, here, account, there, "proxy")
+            return await enter(request, state, account, there, "proxy")
     return await sign_in_page(request, there, code=code)
 
 
 @router.post("/sign-in", dependencies=[allow(Permission.PUBLIC)])
-async def sign_in(request: Request, here: Here) -> Response:
+async def sign_in(request: Request, state: RequestState) -> Response:
     """Sign in; the browser gets a new session."""
     csrf.check_from_our_page(request)
     form = await request.form(max_files=0, max_fields=10)
     there, code = local_path(form.get("next")), str(form.get("code", ""))[:200]
     name, password = str(form.get("name", ""))[:200].strip(), str(form.get("password", ""))
     try:
-        who = await (_by_link(request, here, code) if code else _by_password(request, here, name, password))
+        principal = await (_by_link(request, state, code) if code else _by_password(request, state, name, password))
     except TooManyRequestsError as error:
         return await sign_in_page(
             request, there, code=code, name=name, problem=f"{str(error).capitalize()}.", status=429,
             headers={"Retry-After": str(error.retry_after_s)},
         )  # fmt: skip
-    if who is None:
+    if principal is None:
         return await sign_in_page(request, there, name=name, problem=_USED if code else _WRONG, status=401)
     response = see(there)
-    await authenticator_of(request).sessions.open(request, response, who)
-    await here.services.audit_log.record("session.open", who, "link" if code else "password")
+    await authenticator_of(request).sessions.open(request, response, principal)
+    await state.services.audit_log.record("session.open", principal, "link" if code else "password")
     return response
 
 
 @router.post("/sign-out")
-async def sign_out(request: Request, here: Here, who: Annotated[Principal, allow(Permission.OWN)]) -> RedirectResponse:
+async def sign_out(
+    request: Request, state: RequestState, principal: Annotated[Principal, allow(Permission.OWN)]
+) -> RedirectResponse:
     """End the session; its live streams close."""
-    if who.session is None:
-        raise NotPermittedError(who.name, "sign out", "revoke the token with 'osp token revoke' or in the settings")
+    if principal.session is None:
+        raise NotPermittedError(
+            principal.name, "sign out", "revoke the token with 'osp token revoke' or in the settings"
+        )
     response = see("/sign-in")
     await authenticator_of(request).sessions.close(request, response)
-    await here.services.audit_log.record("session.close", who.name, who.via)
+    await state.services.audit_log.record("session.close", principal.name, principal.via)
     return response
 
 
-async def enter(request: Request, here: ScopedState, account: Account, there: str, via: str) -> Response:
+async def enter(request: Request, state: ScopedState, account: Account, there: str, via: str) -> Response:
     """Sign in the user who has an account elsewhere.
 
     The browser may come from another site, and then sends its new cookie only after a page of ours has asked for it.
@@ -107,32 +111,32 @@ async def enter(request: Request, here: ScopedState, account: Account, there: st
     headers = {"Refresh": f"0; url={url(onward)}"}
     response = await sign_in_page(request, there, name=name, onward=onward, headers=headers)
     await authenticator.sessions.open(request, response, name)
-    await here.services.audit_log.record("session.open", name, via)
+    await state.services.audit_log.record("session.open", name, via)
     return response
 
 
-async def _by_link(request: Request, here: ScopedState, code: str) -> str | None:
+async def _by_link(request: Request, state: ScopedState, code: str) -> str | None:
     authenticator = authenticator_of(request)
     authenticator.rate_limiter.spend("sign-in links", authenticator.address(request))
-    user = await here.services.links.redeem_sign_in(code)
+    user = await state.services.links.redeem_sign_in(code)
     return None if user is None else user.name
 
 
-async def _by_password(request: Request, here: ScopedState, name: str, password: str) -> str | None:
+async def _by_password(request: Request, state: ScopedState, name: str, password: str) -> str | None:
     authenticator: Authenticator = authenticator_of(request)
     address = authenticator.address(request)
     authenticator.rate_limiter.begin_sign_in(address, name)
-    user = await here.services.users.find(name)
+    user = await state.services.users.find(name)
     usable = user is not None and not user.disabled
     is_right = await authenticator.passwords.verify(
-        password, await here.services.users.password_hash_of(name) if usable else None
+        password, await state.services.users.password_hash_of(name) if usable else None
     )
     if is_right and user is not None:
         authenticator.rate_limiter.record_sign_in(address, name)
         return user.name
     if user is not None and authenticator.rate_limiter.may_audit_failure():
         # Of a name that nobody has nothing is written: people type passwords into the wrong field.
-        await here.services.audit_log.record("session.fail", user.name, "password", {"address": address})
+        await state.services.audit_log.record("session.fail", user.name, "password", {"address": address})
     return None
 
 

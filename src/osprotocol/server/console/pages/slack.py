@@ -12,39 +12,41 @@ from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import render
 from osprotocol.server.console.routing import page_router
-from osprotocol.server.state import Here
+from osprotocol.server.state import RequestState
 
 router = page_router()
 
-Anybody = Annotated[Principal, allow(Permission.OWN)]
+AnyUser = Annotated[Principal, allow(Permission.OWN)]
 PATH = "/settings/slack"
 
 
 @router.get(PATH)
-async def slack_page(request: Request, here: Here, who: Anybody, member: str = "", proof: str = "") -> HTMLResponse:
+async def slack_page(
+    request: Request, state: RequestState, principal: AnyUser, member: str = "", proof: str = ""
+) -> HTMLResponse:
     """Ask whether the account is the user's own. Showing it changes nothing.
 
     Unlike a ``code``, the `proof` stays in the address through a sign-in. It opens nothing without one.
     """
-    _check_session(who)
-    is_valid = await here.services.slack_accounts.is_valid_code(who.name, member, proof)
+    _check_session(principal)
+    is_valid = await state.services.slack_accounts.is_valid_code(principal.name, member, proof)
     return await _page(request, "asking" if is_valid else "invalid", member, proof)
 
 
 @router.post(PATH)
-async def confirm_slack(request: Request, here: Here, who: Anybody) -> HTMLResponse:
+async def confirm_slack(request: Request, state: RequestState, principal: AnyUser) -> HTMLResponse:
     """Let the account vote for the user from now on."""
-    _check_session(who)
+    _check_session(principal)
     form = await request.form(max_files=0)
     member, proof = str(form.get("member", "")), str(form.get("proof", ""))
-    with acting_as(who):
-        is_confirmed = await here.services.slack_accounts.confirm(who.name, member, proof)
+    with acting_as(principal):
+        is_confirmed = await state.services.slack_accounts.confirm(principal.name, member, proof)
     return await _page(request, "confirmed" if is_confirmed else "invalid", member)
 
 
-def _check_session(who: Principal) -> None:
-    if who.session is None:
-        raise NotPermittedError(who.name, "confirm a Slack account with a token", "sign in with a browser")
+def _check_session(principal: Principal) -> None:
+    if principal.session is None:
+        raise NotPermittedError(principal.name, "confirm a Slack account with a token", "sign in with a browser")
 
 
 async def _page(request: Request, state: str, member: str, proof: str = "") -> HTMLResponse:

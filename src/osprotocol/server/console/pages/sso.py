@@ -14,7 +14,7 @@ from osprotocol.server.auth.permissions import Permission, allow
 from osprotocol.server.console.pages.sign_in import enter, local_path, sign_in_page
 from osprotocol.server.console.routing import page_router, see
 from osprotocol.server.sso.provider import BACK, Provider, ScopeRejectedError
-from osprotocol.server.state import Here
+from osprotocol.server.state import RequestState
 
 router = page_router()
 
@@ -41,7 +41,7 @@ async def _begin_visit(request: Request, provider: Provider, there: str, dropped
 
 
 @router.get(BACK, dependencies=[allow(Permission.PUBLIC)])
-async def come_back(request: Request, here: Here) -> Response:
+async def come_back(request: Request, state: RequestState) -> Response:
     """Sign in whom the provider names."""
     provider, authenticator = _provider(request), authenticator_of(request)
     visit = authenticator.company.visits.find(request)
@@ -50,7 +50,7 @@ async def come_back(request: Request, here: Here) -> Response:
     there = local_path(visit.there)
     try:
         account = await provider.account(visit, request.query_params)
-        response = await enter(request, here, account, there, "sso")
+        response = await enter(request, state, account, there, "sso")
     except ScopeRejectedError:
         # Not remembered for others: anybody can come back with this error, and could take their groups away.
         return await _begin_visit(request, provider, there, visit.dropped + 1)

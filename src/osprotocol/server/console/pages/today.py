@@ -26,7 +26,7 @@ from osprotocol.server.console.routing import page_router, see
 from osprotocol.server.console.selection import PERIODS, written
 from osprotocol.server.console.summaries.chart import Chart, Column, chart, columns_of
 from osprotocol.server.console.summaries.overview import Overview, sentences
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 
 router = page_router()
 
@@ -56,26 +56,28 @@ class Reason:
 
 
 @router.get("/")
-async def first_page(request: Request, here: Here, who: Reader) -> Response:
+async def first_page(request: Request, state: RequestState, principal: Reader) -> Response:
     """Where people begin: with the inbox if all that they do is approve."""
-    only_answers = who.may(Permission.ANSWER) and not (who.may(Permission.STEER) or who.may(Permission.PEOPLE))
-    return see("/inbox") if only_answers else await today_page(request, here, who)
+    only_answers = principal.may(Permission.ANSWER) and not (
+        principal.may(Permission.STEER) or principal.may(Permission.PEOPLE)
+    )
+    return see("/inbox") if only_answers else await today_page(request, state, principal)
 
 
 @router.get("/today")
-async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
+async def today_page(request: Request, state: RequestState, principal: Reader) -> HTMLResponse:
     """The last day, or the last week with ``?ended=7d``."""
     choice = request.query_params.get("ended", "")
     choice = choice if choice in _CHOICES else _CHOICES[0]
     period, moment = PERIODS[choice], now(request)
     chosen = Filter(ended_after=moment - period.length)
-    failures = await here.engine.failures(chosen, period.columns // 2)
-    histogram = await here.engine.histogram(chosen, period.columns)
+    failures = await state.engine.failures(chosen, period.columns // 2)
+    histogram = await state.engine.histogram(chosen, period.columns)
     failed = sum(one.failed for one in histogram.columns)
-    figures = await here.services.diagnostics.figures_beside(histogram, who.workflows)
-    incidents, queues, workers = await here.scoped.incidents()
-    people = [None, who.name] if who.may(Permission.ANSWER) else [None]
-    (asked, asked_more), *own = await asyncio.gather(*(eligibility.oldest(here, person) for person in people))
+    figures = await state.services.diagnostics.figures_beside(histogram, principal.workflows)
+    incidents, queues, workers = await state.scoped.incidents()
+    people = [None, principal.name] if principal.may(Permission.ANSWER) else [None]
+    (asked, asked_more), *own = await asyncio.gather(*(eligibility.oldest(state, person) for person in people))
     mine = [request for requests, _ in own for request in requests]
     overview = Overview(
         workers=workers,
@@ -91,8 +93,8 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
         oldest=min((one.opened_at for one in asked), default=None),
         working=figures.in_progress,
     )
-    may_steer = who.may(Permission.STEER)
-    reasons = await _reasons(here, failures)
+    may_steer = principal.may(Permission.STEER)
+    reasons = await _reasons(state, failures)
     return await render(
         request,
         "today.html",
@@ -116,12 +118,14 @@ def _address(start: datetime, end: datetime) -> str:
     return f"/runs?{urlencode({'endedAfter': written(start), 'endedBefore': written(end)})}"
 
 
-async def _reasons(here: ScopedState, failures: Failures) -> list[Reason]:
+async def _reasons(state: ScopedState, failures: Failures) -> list[Reason]:
     """Return the most frequent reasons. Whoever may retry also gets their last runs, and what prevents a retry."""
     shown = failures.items[:_REASONS]
-    examples = [run_id for failure in shown for run_id in failure.run_ids] if here.who.may(Permission.STEER) else []
-    run_by_id = await here.scoped.snapshots(examples)
-    offers = await offers_for(here, list(run_by_id.values()))
+    examples = (
+        [run_id for failure in shown for run_id in failure.run_ids] if state.principal.may(Permission.STEER) else []
+    )
+    run_by_id = await state.scoped.snapshots(examples)
+    offers = await offers_for(state, list(run_by_id.values()))
     rejected = {run_id for run_id, offer in offers.items() if "retry" not in offer.actions}
     return [_reason(failure, failures, run_by_id, rejected) for failure in shown]
 

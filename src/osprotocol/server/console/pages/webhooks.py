@@ -16,23 +16,23 @@ from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import Given, render
 from osprotocol.server.console.routing import page_router, see
 from osprotocol.server.routes.webhooks import try_webhook
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 
 router = page_router()
 
-Keeper = Annotated[Principal, allow(Permission.WEBHOOKS)]
+WebhookAdmin = Annotated[Principal, allow(Permission.WEBHOOKS)]
 PATH = "/settings/webhooks"
 
 
 @router.get(PATH)
-async def webhooks_page(request: Request, here: Here, who: Keeper) -> HTMLResponse:
+async def webhooks_page(request: Request, state: RequestState, principal: WebhookAdmin) -> HTMLResponse:
     """All webhooks, and a form for a new one."""
-    return await _page(request, here)
+    return await _page(request, state)
 
 
 async def _page(
     request: Request,
-    here: ScopedState,
+    state: ScopedState,
     *,
     problem: OSProtocolError | None = None,
     values: dict[str, Any] | None = None,
@@ -44,7 +44,7 @@ async def _page(
         "webhooks.html",
         status=200 if problem is None else problem.http_status,
         headers={"Cache-Control": "no-store"},
-        webhooks=await here.services.webhooks.all(),
+        webhooks=await state.services.webhooks.all(),
         problem=problem,
         values=Given(values or {"events": " ".join(DEFAULT_EVENTS)}),
         secret=secret,
@@ -53,38 +53,40 @@ async def _page(
 
 
 @router.post(PATH)
-async def add_webhook(request: Request, here: Here, who: Keeper) -> Response:
+async def add_webhook(request: Request, state: RequestState, principal: WebhookAdmin) -> Response:
     """Add one, or change the one of that name; a new secret is on the page that answers, once."""
     form = await request.form(max_files=0)
     values = {name: str(form.get(name, "")).strip() for name in ("name", "url", "events")}
     try:
-        with acting_as(who):
-            secret = await here.services.webhooks.set(
-                values["name"], values["url"], values["events"].split(), by=who.name
+        with acting_as(principal):
+            secret = await state.services.webhooks.set(
+                values["name"], values["url"], values["events"].split(), by=principal.name
             )
     except OSProtocolError as error:
-        return await _page(request, here, problem=error, values=values)
-    return see(f"{PATH}?done=saved") if secret is None else await _page(request, here, secret=(values["name"], secret))
+        return await _page(request, state, problem=error, values=values)
+    return see(f"{PATH}?done=saved") if secret is None else await _page(request, state, secret=(values["name"], secret))
 
 
 @router.post(PATH + "/{name}/{action}")
-async def change_webhook(name: str, action: str, request: Request, here: Here, who: Keeper) -> Response:
+async def change_webhook(
+    name: str, action: str, request: Request, state: RequestState, principal: WebhookAdmin
+) -> Response:
     """What a button asks for."""
-    services = here.services
-    with acting_as(who):
+    services = state.services
+    with acting_as(principal):
         match action:
             case "test":
-                return await _page(request, here, tested=(name, await try_webhook(here, name)))
+                return await _page(request, state, tested=(name, await try_webhook(state, name)))
             case "rotate":
                 return await _page(
-                    request, here, secret=(name, await services.webhooks.rotate_secret(name, by=who.name))
+                    request, state, secret=(name, await services.webhooks.rotate_secret(name, by=principal.name))
                 )
             case "on":
-                await services.webhooks.switch_on(name, by=who.name)
+                await services.webhooks.switch_on(name, by=principal.name)
             case "off":
-                await services.webhooks.switch_off(name, by=who.name)
+                await services.webhooks.switch_off(name, by=principal.name)
             case "remove":
-                await services.webhooks.delete(name, by=who.name)
+                await services.webhooks.delete(name, by=principal.name)
             case _:
                 raise InvalidOptionError("action", f"{action[:40]!r} does not exist")
     return see(f"{PATH}?done=saved#{quote(name)}")

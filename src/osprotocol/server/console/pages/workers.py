@@ -13,7 +13,7 @@ from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import now, render
 from osprotocol.server.console.routing import page_router
 from osprotocol.server.console.summaries.workers import by_urgency, short_digest, worker_rows
-from osprotocol.server.state import Here
+from osprotocol.server.state import RequestState
 
 router = page_router()
 
@@ -21,24 +21,24 @@ Reader = Annotated[Principal, allow(Permission.READ)]
 
 
 @router.get("/workers")
-async def workers_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
+async def workers_page(request: Request, state: RequestState, principal: Reader) -> HTMLResponse:
     """List the current workers, and fold away those that have stopped."""
-    rows, moment = worker_rows(await here.scoped.workers_with_details()), now(request)
+    rows, moment = worker_rows(await state.scoped.workers_with_details()), now(request)
     current = by_urgency([row for row in rows if row.is_current(moment)])
     past = sorted((row for row in rows if not row.is_current(moment)), key=lambda row: row.ended_at, reverse=True)
     return await render(request, "workers.html", current=current, past=past)
 
 
 @router.get("/workers/{worker_id}")
-async def worker_page(worker_id: str, request: Request, here: Here, who: Reader) -> HTMLResponse:
+async def worker_page(worker_id: str, request: Request, state: RequestState, principal: Reader) -> HTMLResponse:
     """Show one worker, with the runs that it holds and the code of its workflows.
 
     Raises:
         WorkerNotFoundError: no worker has that id, or it has no workflow that the user may see.
     """
-    rows = worker_rows(await here.scoped.workers_with_details())
+    rows = worker_rows(await state.scoped.workers_with_details())
     worker = next((row for row in rows if row.info.id == worker_id), None)
     if worker is None:
         raise WorkerNotFoundError(worker_id)
-    runs, held = await here.scoped.runs_of_worker(worker_id, limits.PAGE_SIZE)
+    runs, held = await state.scoped.runs_of_worker(worker_id, limits.PAGE_SIZE)
     return await render(request, "worker.html", worker=worker, runs=runs, held=held, short_digest=short_digest)

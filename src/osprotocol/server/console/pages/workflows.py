@@ -42,7 +42,7 @@ from osprotocol.server.console.selection import written
 from osprotocol.server.console.summaries.chart import Chart, chart, columns_of
 from osprotocol.server.console.summaries.trends import trends_of
 from osprotocol.server.routes.workflows import find_workflow
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import RequestState, ScopedState
 
 router = page_router()
 
@@ -77,24 +77,24 @@ class Line:
     wait: Median | None = None
 
 
-async def _counts(here: ScopedState) -> dict[str, WorkflowStatistics]:
-    return {one.workflow: one for one in (await here.client.statistics()).workflows}
+async def _counts(state: ScopedState) -> dict[str, WorkflowStatistics]:
+    return {one.workflow: one for one in (await state.client.statistics()).workflows}
 
 
 @router.get("/workflows")
-async def workflows_page(http: HttpRequest, here: Here, who: Reader) -> HTMLResponse:
+async def workflows_page(http: HttpRequest, state: RequestState, principal: Reader) -> HTMLResponse:
     """The registry: each workflow, how its runs ended lately, how long they and people take."""
-    known = {info.name: info for info in here.client.workflows()}
-    counts, start = await _counts(here), now(http) - timedelta(days=_DAYS)
-    queues = await here.engine.queues()
+    known = {info.name: info for info in state.client.workflows()}
+    counts, start = await _counts(state), now(http) - timedelta(days=_DAYS)
+    queues = await state.engine.queues()
     names = [*known, *sorted({*counts, *(one.workflow for one in queues if one.workflow)} - known.keys())]
     troubled = {one.workflow for one in queues if one.troubled_runs or one.pauses}
     names.sort(key=lambda name: name not in troubled)
     ended = [name for name, one in counts.items() if any(one.runs.get(status) for status in FINAL_STATUSES)]
-    found = await here.scoped.histograms([Filter(workflow=name, ended_after=start) for name in ended], _DAYS)
+    found = await state.scoped.histograms([Filter(workflow=name, ended_after=start) for name in ended], _DAYS)
     histograms = dict(zip(ended, found, strict=True))
-    durations = await here.services.diagnostics.median_durations(histograms)
-    answers = await here.services.diagnostics.answers_since(start)
+    durations = await state.services.diagnostics.median_durations(histograms)
+    answers = await state.services.diagnostics.answers_since(start)
     lines = [_line(name, known.get(name), counts.get(name), histograms.get(name)) for name in names]
     lines = [replace(line, duration=durations.get(line.name), wait=answers.median([line.name])) for line in lines]
     return await render(http, "workflows.html", lines=lines, days=_DAYS, since=written(start), queues=queues)
@@ -110,16 +110,16 @@ def _line(name: str, info: WorkflowInfo | None, counts: WorkflowStatistics | Non
 
 
 @router.get("/workflows/{name}")
-async def workflow_page(name: str, http: HttpRequest, here: Here, who: Reader) -> HTMLResponse:
+async def workflow_page(name: str, http: HttpRequest, state: RequestState, principal: Reader) -> HTMLResponse:
     """One workflow: how it is doing, its newest runs, and, if it can be started here, what it takes and gives."""
 
     def url_for(status: str, start: datetime, end: datetime) -> str:
         bounds = {"endedAfter": written(start), "endedBefore": written(end), "continued": "too", "children": "too"}
         return f"/runs?{urlencode({'workflow': name, 'status': status, **bounds})}"
 
-    incidents, queues, _ = await here.scoped.incidents(name)
-    is_elsewhere = queues and name not in here.engine._catalog().names
-    info = None if is_elsewhere else find_workflow(here, name)
+    incidents, queues, _ = await state.scoped.incidents(name)
+    is_elsewhere = queues and name not in state.engine._catalog().names
+    info = None if is_elsewhere else find_workflow(state, name)
     return await render(
         http,
         "workflow.html",
@@ -127,9 +127,9 @@ async def workflow_page(name: str, http: HttpRequest, here: Here, who: Reader) -
         workflow=info,
         queues=queues,
         incidents=incidents,
-        trends=trends_of(await here.services.diagnostics.history(name), now(http), url_for),
-        runs=(await here.engine.list_runs(Filter(workflow=name), _RECENT, None)).items,
-        counts=await here.services.diagnostics.statistics_of(name),
+        trends=trends_of(await state.services.diagnostics.history(name), now(http), url_for),
+        runs=(await state.engine.list_runs(Filter(workflow=name), _RECENT, None)).items,
+        counts=await state.services.diagnostics.statistics_of(name),
         form=None if info is None or info.input_schema is None else Form(info.input_schema, label="Input"),
     )
 
@@ -138,28 +138,28 @@ async def workflow_page(name: str, http: HttpRequest, here: Here, who: Reader) -
 async def start_page(
     name: str,
     http: HttpRequest,
-    here: Here,
-    who: Starter,
+    state: RequestState,
+    principal: Starter,
     input: str | None = None,
     run_id: Annotated[str | None, Query(alias="from")] = None,
 ) -> HTMLResponse:
     """The form that starts a run; ``?input=JSON`` fills it in, and ``?from=RUN`` with the input of another run."""
-    info = find_workflow(here, name)
+    info = find_workflow(state, name)
     wish = Given({"once": Ids().secret(), "from": run_id or "", "input": input or ""})
-    known, earlier = await _known(here, info, wish)
+    known, earlier = await _known(state, info, wish)
     if earlier is not None:
         wish["labels"] = "\n".join(f"{label}={value}" for label, value in earlier.labels.items())
     return await _show(http, info, known, None, wish, earlier=earlier)
 
 
 @router.post("/workflows/{name}/start")
-async def start_run(name: str, http: HttpRequest, here: Here, who: Starter) -> Response:
+async def start_run(name: str, http: HttpRequest, state: RequestState, principal: Starter) -> Response:
     """Start a run, or show the form again with what is wrong and what was typed."""
-    info = find_workflow(here, name)
+    info = find_workflow(state, name)
     entries = await entries_in(http)
     wish = Given({name: first_of(entries, name) for name in entries})
     try:
-        known, _ = await _known(here, info, wish)
+        known, _ = await _known(state, info, wish)
     except RunNotFoundError as error:
         wish["from"] = ""  # deleted meanwhile: the form comes back with what it showed
         return await _show(http, info, ABSENT, entries, wish, error=error)
@@ -171,16 +171,16 @@ async def start_run(name: str, http: HttpRequest, here: Here, who: Starter) -> R
     if options is None:
         return await _show(http, info, known, entries, wish, wrong=wrong)
     try:
-        run_id = await start(here, name, form, options, wish["once"])
+        run_id = await start(state, name, form, options, wish["once"])
     except (LimitExceededError, UsageError, RunError) as error:
         return await _show(http, info, known, entries, wish, error=error)
     return see(f"/runs/{quote(run_id, safe='')}?done=started")
 
 
-async def _known(here: ScopedState, info: WorkflowInfo, wish: Given) -> tuple[Any, EarlierRun | None]:
+async def _known(state: ScopedState, info: WorkflowInfo, wish: Given) -> tuple[Any, EarlierRun | None]:
     """The input that the form starts with, and the run that it comes from. The form sends back where that was."""
     if wish["from"]:
-        earlier = await earlier_run(here, info, wish["from"])
+        earlier = await earlier_run(state, info, wish["from"])
         return earlier.input, earlier
     if not wish["input"] or info.input_schema is None:
         return ABSENT, None

@@ -164,7 +164,7 @@ class Question:
 
 
 async def question_of(
-    here: ScopedState,
+    state: ScopedState,
     request: Request,
     *,
     entries: Entries | None = None,
@@ -177,7 +177,7 @@ async def question_of(
     """Return everything that a page shows of a request.
 
     Args:
-        here: the server.
+        state: the server.
         request: in its current state.
         entries: the submitted form entries, if the page is shown again after an answer.
         problems: the validation errors of the entries.
@@ -187,31 +187,31 @@ async def question_of(
         run: of the request, if the caller has it.
     """
     with suppress(RunNotFoundError):
-        run = run or (await here.engine.get(request.run_id)).read()
+        run = run or (await state.engine.get(request.run_id)).read()
     is_editable = request.kind == "approval" and request.schema_ is not None
     has_form = request.status == "open" and (request.kind == "input" or _is_skipped_with_value(request) or is_editable)
     is_typed = entries is not None
-    outcome, slot_or_reason = receipt(request, here.who.name), await voter_slot_or_denial(here, request)
-    is_own = isinstance(slot_or_reason, str) or slot_or_reason.is_own(here.who.name)
+    outcome, slot_or_reason = receipt(request, state.principal.name), await voter_slot_or_denial(state, request)
+    is_own = isinstance(slot_or_reason, str) or slot_or_reason.is_own(state.principal.name)
     return Question(
         request=request,
         run=run,
         started_by=starters_text(request.started_by),
         title=title_of(request),
         prompt=prompt_of(request),
-        payload=payload_of(request, here.who),
+        payload=payload_of(request, state.principal),
         form=form_of(request, entries, problems) if has_form else None,
         blocked=slot_or_reason if isinstance(slot_or_reason, str) else "",
         answers_for="" if is_own or isinstance(slot_or_reason, str) else slot_or_reason.name,
-        is_by_link=here.who.request is not None,
+        is_by_link=state.principal.request is not None,
         is_typed=is_typed,
         reason=reason,
         sheet=sheet,
         is_sheet_open=is_sheet_open and not isinstance(slot_or_reason, str),
         outcome=outcome,
-        following=await next_of(here, "mine", request) if outcome else None,
-        obstacles=await here.services.open_requests.obstacles(request, strict=here.who.strict)
-        if here.who.request is None
+        following=await next_of(state, "mine", request) if outcome else None,
+        obstacles=await state.services.open_requests.obstacles(request, strict=state.principal.strict)
+        if state.principal.request is None
         else Obstacles(),
     )
 
@@ -221,10 +221,10 @@ def _is_skipped_with_value(request: Request) -> bool:
     return is_about_step and not is_about_undo(request.kind, request.payload)
 
 
-async def answered_last(here: ScopedState, was: str | None) -> Question | None:
+async def answered_last(state: ScopedState, was: str | None) -> Question | None:
     """Return the request that was just answered, which the URL's ``was`` names; None without one, or if it is gone."""
     try:
-        return None if was is None else await question_of(here, await here.engine.find_request(was))
+        return None if was is None else await question_of(state, await state.engine.find_request(was))
     except OSProtocolError:
         return None
 
@@ -241,14 +241,14 @@ def prompt_of(request: Request) -> Markup:
     return folded(text, characters=2_000, lines=30) if text else Markup("")
 
 
-def payload_of(request: Request, who: Principal, code: str = "") -> Markup:
+def payload_of(request: Request, principal: Principal, code: str = "") -> Markup:
     """Return the payload as markup; empty if there is nothing to show. `code` is that of the answer link, if any."""
     value = request.payload
     if request.kind == "attention" and isinstance(value, dict):
         value = {name: one for name, one in value.items() if name not in _INTERNAL_FIELDS} or None
     if request.original is not None:
         value = {"before": request.original, "after": value}
-    can_open = not sees_redacted(who)
+    can_open = not sees_redacted(principal)
     return Markup("") if value is None else payload(with_documents(value, request.id, can_open=can_open, code=code))
 
 
@@ -294,11 +294,11 @@ def refusal_in(request: Request, entries: Entries) -> str:
     return value if is_refusal(value) else ""
 
 
-async def answer(here: ScopedState, request: Request, sent: Mapping[str, str], entries: Entries) -> Request:
+async def answer(state: ScopedState, request: Request, sent: Mapping[str, str], entries: Entries) -> Request:
     """Record a person's answer, and return the updated request.
 
     Args:
-        here: the server, scoped to the person who answers.
+        state: the server, scoped to the person who answers.
         request: as it was shown.
         sent: ``decision``: approve, reject, respond, retry, accept, skip, or text for a refusal that is meant as
             text; ``seen``: the version shown; ``reason``.
@@ -308,33 +308,33 @@ async def answer(here: ScopedState, request: Request, sent: Mapping[str, str], e
         InvalidAnswerError: the entries are not a valid answer.
         NotPermittedError, RequestError: the answer does not count; the error says why.
     """
-    here.who.check(permission_to_answer(request.kind))
-    if needs_sign_in(here.who, request):
-        raise NotPermittedError(here.who.name, "answer this request with a link", "sign in to answer it")
+    state.principal.check(permission_to_answer(request.kind))
+    if needs_sign_in(state.principal, request):
+        raise NotPermittedError(state.principal.name, "answer this request with a link", "sign in to answer it")
     decision, seen = sent["decision"], sent["seen"]
-    with acting_as(here.who):
+    with acting_as(state.principal):
         reason = sent["reason"].strip() or None
         if decision == "approve":
             # A stale form is not read: its untouched fields would get values that this person has not seen.
             value = _edited_payload(request, entries) if seen in (request.seen, request.digest) else None
             body = ApproveBody(reason=reason, seen=seen, value=value)
-            return await vote(here, request, True, body)
+            return await vote(state, request, True, body)
         if decision == "reject":
-            return await vote(here, request, False, VoteBody(reason=reason, seen=seen))
+            return await vote(state, request, False, VoteBody(reason=reason, seen=seen))
         is_plain_decision = request.kind == "attention" and decision in ("retry", "accept")
         value = decision if is_plain_decision else _answer_value(request, decision, entries)
-        return await respond(here, request, RespondBody(value=value, seen=seen))
+        return await respond(state, request, RespondBody(value=value, seen=seen))
 
 
-async def delegate(here: ScopedState, request: Request, to: str, reason: str) -> Request:
+async def delegate(state: ScopedState, request: Request, to: str, reason: str) -> Request:
     """Delegate this person's answer to another person, and return the updated request.
 
     Raises:
         NotPermittedError, UserNotFoundError, InvalidOptionError, RequestError: it is not possible; the error says why.
     """
-    here.who.check(permission_to_answer(request.kind))
-    with acting_as(here.who):
-        return await hand_on(here, request, DelegateBody(to=to.strip(), reason=reason.strip() or None))
+    state.principal.check(permission_to_answer(request.kind))
+    with acting_as(state.principal):
+        return await hand_on(state, request, DelegateBody(to=to.strip(), reason=reason.strip() or None))
 
 
 def _edited_payload(request: Request, entries: Entries) -> Any:

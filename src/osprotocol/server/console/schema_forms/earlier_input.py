@@ -39,21 +39,21 @@ class EarlierRun:
         return has_hidden(self.input)
 
 
-async def earlier_run(here: ScopedState, workflow: WorkflowInfo, run_id: str) -> EarlierRun:
+async def earlier_run(state: ScopedState, workflow: WorkflowInfo, run_id: str) -> EarlierRun:
     """Read the input and labels to copy from a run.
 
     Raises:
         RunNotFoundError: the run does not exist.
         InvalidOptionError: the run belongs to another workflow.
     """
-    run = (await here.engine.get(run_id)).read()
+    run = (await state.engine.get(run_id)).read()
     if run.workflow != workflow.name:
         raise InvalidOptionError("from", f"run {run.id} is one of workflow {run.workflow!r}, not {workflow.name!r}")
     labels = {name: value for name, value in run.labels.items() if name not in _SCHEDULE_LABELS}
     if workflow.input_schema is None:
         return EarlierRun(run, labels=labels)
     schema = workflow.input_schema
-    events = await here.engine.read_events(run.id, run.chapter_event - 1, 1)
+    events = await state.engine.read_events(run.id, run.chapter_event - 1, 1)
     if not events or not isinstance(events[0].data, dict) or events[0].large is not None:
         return EarlierRun(run, is_large=True, labels=labels)
     return EarlierRun(run, _hide_redacted(named_by_shape(events[0].data.get("input"), schema)), labels=labels)

@@ -57,7 +57,7 @@ def options_of(entries: Mapping[str, str]) -> tuple[RunOptions | None, list[tupl
         return None, [(_FIELD_BY_OPTION[error.option], error.problem)]
 
 
-async def start(here: ScopedState, name: str, form: Form | None, options: RunOptions, nonce: str) -> str:
+async def start(state: ScopedState, name: str, form: Form | None, options: RunOptions, nonce: str) -> str:
     """Start a run and return its id. Resubmitting a form returns the same run, unless its entries have changed.
 
     Raises:
@@ -68,9 +68,9 @@ async def start(here: ScopedState, name: str, form: Form | None, options: RunOpt
     fingerprint = digest(data + encode(options.to_wire()).encode())[:16]
 
     async def start_run() -> str:
-        return (await here.engine.start(name, data, options)).run_id
+        return (await state.engine.start(name, data, options)).run_id
 
-    return await Submission(here, nonce, fingerprint).start_once(start_run)
+    return await Submission(state, nonce, fingerprint).start_once(start_run)
 
 
 def _input_json(name: str, form: Form | None) -> bytes:
