@@ -129,7 +129,7 @@ OWNED_ELSEWHERE = {
 }
 
 TEXT_SUFFIXES = {".py", ".sql", ".md", ".toml", ".txt", ".html", ".js", ".css", ".json", ".sh", ".cfg", ""}
-FOLDERS = (".ci", ".github", "benchmarks", "deploy", "docs", "examples", "src", "tests")
+FOLDERS = (".ci", ".github", "benchmarks", "deploy", "docgen", "docs", "examples", "src", "tests")
 TOP_FILES = (*TOP_DOCUMENTS, ".editorconfig", ".gitignore", "LICENSE", "Makefile", "constraints.txt", "pyproject.toml")
 HOME_PATH = re.compile(r"(?<![\w./~}])/(?:root|home|Users|work|mnt|opt)/[\w.-]+")
 INSTALL_FILES = (
@@ -154,6 +154,11 @@ def file_lengths() -> dict[str, int]:
 
 def test_no_source_file_is_too_long() -> None:
     assert not {path: lines for path, lines in file_lengths().items() if lines > LONGEST_FILE_LINES}
+
+
+def test_the_manual_holds_only_pages_and_pictures() -> None:
+    """Generators and their data belong in docgen/."""
+    assert not [path for path in own_files(ROOT / "docs", "**/*") if path.suffix not in (".md", ".png")]
 
 
 def test_only_the_clock_asks_for_the_time() -> None:

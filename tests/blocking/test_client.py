@@ -52,7 +52,7 @@ def ids() -> list[str]:
 
 @pytest.mark.slow
 def test_the_types_are_those_of_the_async_classes() -> None:
-    from docs import blocking_types
+    from docgen import blocking_types
 
     assert blocking_types.PATH.read_text(encoding="utf-8") == blocking_types.stub(), "run 'make docs'"
 

@@ -1,4 +1,4 @@
-"""Types the keywords of docs/site/questions.yml into the search of the built site: `make test-search`."""
+"""Types the keywords of docgen/site/questions.yml into the search of the built site: `make test-search`."""
 
 import argparse
 import sys
@@ -15,7 +15,7 @@ from tests.browser.desk import PATIENCE_MS
 from tests.browser.house import House, find_browser
 
 ROOT = Path(__file__).resolve().parents[2]
-QUESTIONS = yaml.safe_load((ROOT / "docs" / "site" / "questions.yml").read_text(encoding="utf-8"))
+QUESTIONS = yaml.safe_load((ROOT / "docgen" / "site" / "questions.yml").read_text(encoding="utf-8"))
 HITS, REQUIRED = 5, 29
 
 

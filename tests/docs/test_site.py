@@ -4,9 +4,9 @@ import ast
 
 import pytest
 
-from docs.site import python_pages
-from docs.site.checks import empty_blocks, problems_in
-from docs.site.pages import ROOT, Page, with_linked_files
+from docgen.site import python_pages
+from docgen.site.checks import empty_blocks, problems_in
+from docgen.site.pages import ROOT, Page, with_linked_files
 
 
 def problems_of(folder, html):

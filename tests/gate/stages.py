@@ -54,7 +54,7 @@ STAGES = (
     _background("test-counts", "counts"),
     _background("check-macos", turns=[0], areas=("platforms",)),
     _background("check-workflow", turns=[1], watches=(".github/*",)),
-    _background("test-search", turns=[1], watches=("*.md", "docs/site/*", "tests/docs/search.py"), areas=("docs",)),
+    _background("test-search", turns=[1], watches=("*.md", "docgen/site/*", "tests/docs/search.py"), areas=("docs",)),
     _background("test-environments", turns=[2], watches=("*/environments*",), areas=("environments",)),
     _background("test-sign-in", "provider", turns=[5], watches=("tests/browser/test_company.py", "src/*/sso/*")),
     _background("test-image", "image", turns=[7], watches=("tests/deploy/test_image.py", "deploy/*")),

@@ -11,14 +11,14 @@ from tests.files import ROOT
 pytestmark = pytest.mark.slow
 
 MAKEFILE = (ROOT / "Makefile").read_text(encoding="utf-8")
-MODULES = sorted(set(re.findall(r"/python -m (tests[.\w]+)", MAKEFILE)))
+MODULES = sorted(set(re.findall(r"/python -m ((?:docgen|tests)[.\w]*)", MAKEFILE)))
 NEED_AGENT_FRAMEWORKS = {"benchmarks/agents.py", "benchmarks/graph.py"}  # which `make test-slow` does not install
-SCRIPTS = sorted(set(re.findall(r"/python ((?:benchmarks|docs)/\S+\.py)", MAKEFILE)) - NEED_AGENT_FRAMEWORKS)
+SCRIPTS = sorted(set(re.findall(r"/python (benchmarks/\S+\.py)", MAKEFILE)) - NEED_AGENT_FRAMEWORKS)
 
 
 def test_the_programs_are_found():
-    assert {"tests.postgres.chaos", "tests.lab.publish"} <= set(MODULES)
-    assert {"benchmarks/server/load.py", "docs/pictures/take.py"} <= set(SCRIPTS)
+    assert {"tests.postgres.chaos", "tests.lab.publish", "docgen", "docgen.pictures"} <= set(MODULES)
+    assert "benchmarks/server/load.py" in SCRIPTS
 
 
 @pytest.mark.parametrize("module", MODULES)

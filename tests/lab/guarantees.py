@@ -11,7 +11,7 @@ from typing import Any
 from tests.lab.report import cases_of
 
 _ROOT = Path(__file__).resolve().parent.parent.parent
-REPORT = _ROOT / "docs" / "lab-report.json"
+REPORT = _ROOT / "docgen" / "lab-report.json"
 """The latest result of each harness, and earlier ones with open failures; written by `make publish-lab`."""
 
 HARNESSES = {

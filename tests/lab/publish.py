@@ -1,4 +1,4 @@
-"""Publishes a run of the lab in docs/lab-report.json: ``python -m tests.lab.publish`` (or ``make publish-lab``).
+"""Publishes a run of the lab in docgen/lab-report.json: ``python -m tests.lab.publish`` (or ``make publish-lab``).
 
 A result replaces the earlier ones of its harness. One that failed stays until ``--fixed`` names the harness, so a lucky
 rerun hides no failure.

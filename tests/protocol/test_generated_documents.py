@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import importlib.util
+import importlib
 from pathlib import Path
 from types import ModuleType
 
@@ -14,17 +14,12 @@ HTTP_PAGES = sorted(f"http/{path.name}" for path in DOCS.glob("http/*.md"))
 
 @pytest.fixture(scope="module")
 def generate() -> ModuleType:
-    spec = importlib.util.spec_from_file_location("generate", DOCS / "generate.py")
-    assert spec is not None
-    assert spec.loader is not None
-    module = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
-    return module
+    return importlib.import_module("docgen.generate")  # late, since it loads the server and the terminal
 
 
 @pytest.mark.parametrize("name", ["lifecycle.md", "errors.md", "http-api.md", "cli.md", "guarantees.md", *HTTP_PAGES])
 def test_a_document_is_current(generate: ModuleType, name: str) -> None:
-    """Run `python docs/generate.py` when this fails."""
+    """Run `make docs` when this fails."""
     assert DOCS / name in generate.documents()
     text = (DOCS / name).read_text(encoding="utf-8")
     assert generate.generated(text) == text

@@ -1,4 +1,4 @@
-"""Writes the generated parts of the documents from the code: `python docs/generate.py` (or `make docs`).
+"""Writes the generated parts of the documents from the code, for `make docs`.
 
 Everything between ``<!-- generated: NAME -->`` and ``<!-- end -->`` is replaced. A test fails when a part is not
 current.
@@ -7,22 +7,19 @@ current.
 from __future__ import annotations
 
 import re
-import sys
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT))
-
-from docs import blocking_types, cli_reference, event_reference, http_reference, limit_reference, python_reference  # noqa: E402
-from osprotocol._engine.engine import EmbeddedEngine  # noqa: E402
-from osprotocol._http.engine import HttpEngine  # noqa: E402
-from osprotocol.errors import OSProtocolError  # noqa: E402
-from osprotocol.protocol.run import FINAL_STATUSES, RunStatus  # noqa: E402
-from tests.lab import guarantees  # noqa: E402
-from tests.lifecycle.situations import COMMANDS, SITUATIONS, outcome  # noqa: E402
-from tests.protocol.error_samples import SAMPLES  # noqa: E402
+from docgen import blocking_types, cli_reference, event_reference, http_reference, limit_reference, python_reference
+from osprotocol._engine.engine import EmbeddedEngine
+from osprotocol._http.engine import HttpEngine
+from osprotocol.errors import OSProtocolError
+from osprotocol.protocol.run import FINAL_STATUSES, RunStatus
+from tests.files import ROOT
+from tests.lab import guarantees
+from tests.lifecycle.situations import COMMANDS, SITUATIONS, outcome
+from tests.protocol.error_samples import SAMPLES
 
 _PART = re.compile(r"(<!-- generated: (\w+) -->\n).*?(<!-- end -->)", re.DOTALL)
 _SITUATIONS = (
@@ -141,7 +138,8 @@ def documents() -> list[Path]:
     return [path for path in pages if _PART.search(path.read_text(encoding="utf-8"))]
 
 
-if __name__ == "__main__":
+def write_all() -> None:
+    """Write the types of the blocking client, and every document whose generated parts are out of date."""
     blocking_types.PATH.write_text(blocking_types.stub(), encoding="utf-8")
     for document in documents():
         old = document.read_text(encoding="utf-8")

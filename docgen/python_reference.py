@@ -96,7 +96,7 @@ def reference() -> str:
     placed = {(module, name) for _, module, names in SECTIONS for name in names}
     for module in (osprotocol, agents, testing):
         missing = [name for name in module.__all__ if (module, name) not in placed]
-        assert not missing, f"docs/python_reference.py has no section for {module.__name__}.{missing[0]}"
+        assert not missing, f"docgen/python_reference.py has no section for {module.__name__}.{missing[0]}"
     lines: list[str] = []
     for title, module, names in SECTIONS:
         lines += [f"## {title}", ""]

@@ -1,4 +1,4 @@
-# `python -m docs.site` appends the redirects to the plugins, which must come last, and adds the navigation.
+# `python -m docgen.site` appends the redirects to the plugins, which must come last, and adds the navigation.
 site_name: osprotocol
 site_description: Durable, controllable workflow runs for Python
 docs_dir: source

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import yaml
 
-from docs.site import python_pages
-from docs.site.checks import empty_blocks, problems_in
-from docs.site.pages import DOCS, ROOT, UNLISTED, Page, read_pages, with_linked_files
+from docgen.site import python_pages
+from docgen.site.checks import empty_blocks, problems_in
+from docgen.site.pages import DOCS, ROOT, UNLISTED, Page, read_pages, with_linked_files
 
 FOLDER = ROOT / ".site"
 SOURCE, HTML = FOLDER / "source", FOLDER / "html"
@@ -47,7 +47,7 @@ def _stage() -> list[str]:
     navigation = _expand(yaml.safe_load(_NAVIGATION.read_text(encoding="utf-8")), pages, listed)
     for folder in (SOURCE, HTML):
         shutil.rmtree(folder, ignore_errors=True)
-    shutil.copytree(DOCS / "pictures", SOURCE / "pictures", ignore=shutil.ignore_patterns("*.py", "__pycache__"))
+    shutil.copytree(DOCS / "pictures", SOURCE / "pictures")
     shutil.copy(_CONFIG.with_name("site.css"), SOURCE)
     for path, text in with_linked_files(pages).items():
         (SOURCE / path).parent.mkdir(parents=True, exist_ok=True)

@@ -1,6 +1,6 @@
 """Takes the pictures of the documents: the console with the sample runs of `make serve`, in a headless browser.
 
-python docs/pictures/take.py [FOLDER]        make pictures
+python -m docgen.pictures [FOLDER]        make pictures
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-HERE = Path(__file__).resolve().parent
-ROOT = HERE.parent.parent
+ROOT = Path(__file__).resolve().parents[1]
+PICTURES = ROOT / "docs" / "pictures"
 WIDTH, HEIGHT = 1280, 820
 MOST_BYTES = 200_000
 VIEWER = "Ada Novak"
@@ -81,11 +81,11 @@ async def take_all(samples: Path, target: Path) -> list[str]:
 
 def main() -> int:
     """Take the pictures; 1 when something is wrong with them or with the pages."""
-    target = Path(sys.argv[1]) if len(sys.argv) > 1 else HERE
+    target = Path(sys.argv[1]) if len(sys.argv) > 1 else PICTURES
     target.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory() as folder:
         os.environ["CONSOLE_SAMPLES"] = folder
-        sys.path[:0] = [str(ROOT), str(ROOT / "examples")]
+        sys.path.insert(0, str(ROOT / "examples"))
         complaints = asyncio.run(take_all(Path(folder), target))
     for complaint in complaints:
         sys.stderr.write(f"{complaint}\n")

@@ -9,8 +9,8 @@ from collections.abc import Iterable
 from types import ModuleType
 
 import osprotocol
-from docs.python_reference import RETURNED, SECTIONS, members_of
-from docs.site.pages import Page
+from docgen.python_reference import RETURNED, SECTIONS, members_of
+from docgen.site.pages import Page
 from osprotocol import errors
 
 ADAPTERS = (

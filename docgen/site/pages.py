@@ -9,8 +9,8 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-DOCS = Path(__file__).resolve().parents[1]
-ROOT = DOCS.parent
+ROOT = Path(__file__).resolve().parents[2]
+DOCS = ROOT / "docs"
 _PAGE_BY_DOCUMENT = {
     "README.md": "index.md",
     "ARCHITECTURE.md": "architecture.md",
@@ -22,7 +22,7 @@ _UNSEARCHED = "---\nsearch:\n  exclude: true\n---\n\n"
 UNLISTED = ("upgrading-from-0.1.md",)
 """Pages that only links lead to."""
 _UNSEARCHED_PAGES = (*UNLISTED, "architecture.md", "changelog.md", "contributing.md", "storage-format.md")
-_FOR_CONTRIBUTORS = re.compile(r"(src|tests)/.*\.md")
+_FOR_CONTRIBUTORS = re.compile(r"(docgen|src|tests)/.*\.md")
 _MARKED_FENCE = re.compile(r"^<!-- (?:file: (?P<file>\S+)|continues) -->\n```\w+$", re.MULTILINE)
 _FENCE = re.compile(r"(^ *```.*?^ *```$)", re.MULTILINE | re.DOTALL)
 _LINK = re.compile(r"(?<=\]\()(?!\w+:)[^)\s]+(?=\))|(?<=<img src=\")[^\"]+")

@@ -1,0 +1,1 @@
+"""The generators of the manual in `docs/`, and their data. README.md lists them."""
