@@ -137,6 +137,7 @@ INSTALL_FILES = (
     "constraints.txt",
     "Makefile",
     ".ci/run",
+    ".ci/install",
     ".ci/lock",
     ".ci/environments",
     ".ci/check_wheel.py",
