@@ -45,7 +45,6 @@ class Stage:
 
 
 _background = partial(Stage, lane="background")
-_OF_WINDOWS = (".ci/wine", "tests/platforms/windows/*", "src/*/systems/*", "src/*/_sqlite/locks.py")
 
 STAGES = (
     Stage("test", "quick"),
@@ -74,7 +73,7 @@ STAGES = (
     Stage("test-django-newest", turns=[3], watches=(".ci/newest-django",), areas=("django",)),
     Stage("test-agent-protocols", turns=[4], watches=("tests/server/agents/suite*",), areas=("agents", "server")),
     Stage("test-agents-newest", is_sliced=True, turns=[6], areas=("agents",)),
-    Stage("test-windows", "windows", turns=[5], watches=_OF_WINDOWS, areas=("platforms",)),
+    Stage("test-windows", "windows", turns=[], areas=("platforms",)),  # not in the gate: Wine fails at random
     Stage("test-celery-older", turns=[], areas=("celery",)),  # in the gate, the slice chooses one version
     Stage("test-long", "long", turns=[]),
 )

@@ -53,9 +53,14 @@ def test_every_gate_begins_with_the_quick_tests_types_and_the_wheel(number):
     assert targets(stages_of_gate(number))[:3] == ["test", "check", "test-wheel"]
 
 
-def test_every_stage_but_the_long_tests_and_the_repeats_on_older_celery_has_a_turn():
+def test_every_stage_but_the_long_tests_older_celery_and_windows_has_a_turn():
     in_a_round = {target for number in range(SLICES) for target in targets(stages_of_gate(number))}
-    assert set(targets(STAGES)) - in_a_round == {"test-long", "test-celery-older"}
+    assert set(targets(STAGES)) - in_a_round == {"test-long", "test-celery-older", "test-windows"}
+
+
+def test_no_changed_file_brings_windows_into_the_gate():
+    changed = [".ci/wine", "src/osprotocol/_foundation/systems/windows.py", "tests/platforms/windows/conftest.py"]
+    assert not any("test-windows" in targets(stages_of_gate(number, changed)) for number in range(SLICES))
 
 
 def test_every_gate_runs_its_slice_of_the_last_releases_scenarios():

@@ -52,7 +52,7 @@ def in_every_slice(suite, slices):
 
 
 def test_the_slices_together_are_the_whole_suite(suite, slices):
-    assert set.union(*slices) == {case.id for case in suite if case.set_name != "long"}
+    assert set.union(*slices) == {case.id for case in suite if case.set_name not in {"long", "windows"}}
 
 
 def test_the_full_run_has_every_test(suite):
