@@ -1,4 +1,10 @@
-"""`run_agent` for the OpenAI Agents SDK: agents that survive crashes, and ask people before they use certain tools."""
+"""`run_agent` for the OpenAI Agents SDK: agents that survive crashes, and ask people before they use certain tools.
+
+Importing this module patches the SDK, so that within `run_agent` each model request, tool call and session access is a
+step. The patches are in the package `_openai`; `_openai/proxies.py` explains how they work. They find the state of the
+agent's run, a `Scope`, through a context variable. This module has the outer loop: run the agent until the SDK stops
+for approvals, decide them, and continue.
+"""
 
 from __future__ import annotations
 
@@ -103,6 +109,7 @@ def run_streamed(
     Raises:
         WorkflowDefinitionError: the workflow calls it without `ctx.host`.
     """
+    # Called only for its check: it raises an error if a workflow calls this function outside `ctx.host`.
     workflow_context()
     drive = partial(_run, ctx, agent, input, policy, model, tools, stream, options)
     return cast("RunResultStreaming", StreamedRun(drive))
@@ -119,53 +126,71 @@ async def _run(
     options: dict[str, Any],
     run_once: Callable[..., Awaitable[RunResult]],
 ) -> RunResult:
+    """Run an agent to its end in `ctx.host`, deciding its approvals along the way.
+
+    `run_once` is `Runner.run` or its streaming equivalent, which returns when the agent ends or needs approvals. The
+    other arguments are those of `run_agent`.
+    """
     require_proxied_tools()
     if options.get("session") is not None and (problem := problem_of(options["session"])) is not None:
         raise InvalidOptionError("run_agent.session", problem)
-    given = options.pop("run_config", None)
-    config = RunConfig(**given) if isinstance(given, dict) else given or RunConfig()
+    given_config = options.pop("run_config", None)
+    config = RunConfig(**given_config) if isinstance(given_config, dict) else given_config or RunConfig()
     if getattr(config, "input_queue", None) is not None:
         advice = "return the text from the tool, or pass it to the next run_agent"
         warn(f"RunConfig.input_queue is not durable: a replay lacks the messages that were added to it; {advice}")
-    owns_provider = given is None or (isinstance(given, dict) and "model_provider" not in given)
-    rules = ALLOW_ALL if policy is None else policy
-    current = Scope(Options(agent.name, rules, model or {}, tools or {}, stream, config.model_provider), agent.name)
-    current.transcript.stream = stream
+    # A model provider that was created by default above must be closed at the end. The user's own must stay open.
+    owns_provider = given_config is None or (isinstance(given_config, dict) and "model_provider" not in given_config)
+    effective_policy = ALLOW_ALL if policy is None else policy
+    agent_scope = Scope(
+        Options(agent.name, effective_policy, model or {}, tools or {}, stream, config.model_provider), agent.name
+    )
+    agent_scope.transcript.stream = stream
+    # A replay uses this content to tell this run of the agent from concurrent ones.
     content = [agent.name, input, as_first_seen(options.get("context"))]
 
     async def run() -> RunResult:
-        traced = replace(config, trace_id=config.trace_id or label_of("trace", agent.name, gen_trace_id()))
-        scope.set(current)
-        state: Any = input
+        # Every pass uses the trace id of the first pass.
+        traced_config = replace(config, trace_id=config.trace_id or label_of("trace", agent.name, gen_trace_id()))
+        scope.set(agent_scope)
+        input_or_state: Any = input
         while True:
-            current.expect_runner()
+            # Tell `_openai/runner.py` that the next `Runner.run` is this one, and not one that a hook or guardrail
+            # starts.
+            agent_scope.expect_runner()
             try:
-                result = await run_once(agent, state, run_config=traced, **options)
+                result = await run_once(agent, input_or_state, run_config=traced_config, **options)
+            # The SDK may wrap the adapter's error about an unsupported tool, or turn it into text for the model. Raise
+            # the original in both cases.
             except UserError:
-                current.options.raise_rejection()
+                agent_scope.options.raise_rejection()
                 raise
-            current.options.raise_rejection()
+            agent_scope.options.raise_rejection()
+            # If a model has responded although the SDK never read a proxy, the SDK has changed and bypasses the steps.
             require_internal(
-                current.proxies or not result.raw_responses, "openai-agents", "a visible read of the model"
+                agent_scope.proxies or not result.raw_responses, "openai-agents", "a visible read of the model"
             )
             if not result.interruptions:
-                current.finish()
+                agent_scope.finish()
                 return result
-            state = result.to_state()
-            await current.settle(state)
+            input_or_state = result.to_state()
+            # Approve or reject each pending call in the state, waiting for people where the policy requires it.
+            await agent_scope.settle(input_or_state)
 
     async def run_until_stopped() -> RunResult:
         try:
             return await run()
         except Exception as error:
+            # Stream the results of the calls that have finished, unless a guardrail has stopped the agent. In that
+            # case, withdraw the model's streamed response if none of its calls has a result.
             if not isinstance(error, InputGuardrailTripwireTriggered | OutputGuardrailTripwireTriggered):
-                current.transcript.send_results(current.outputs.items())
-            elif not current.outputs:
-                current.transcript.settle(None)
+                agent_scope.transcript.send_results(agent_scope.outputs.items())
+            elif not agent_scope.outputs:
+                agent_scope.transcript.settle(None)
             raise
         except asyncio.CancelledError:
-            current.transcript.send_results(current.outputs.items())
-            await save_stopped(current, options.get("session"))
+            agent_scope.transcript.send_results(agent_scope.outputs.items())
+            await save_stopped(agent_scope, options.get("session"))
             raise
 
     try:

@@ -1,4 +1,8 @@
-"""Finds the MCP server of a tool of the OpenAI Agents SDK."""
+"""Finds the MCP server behind a tool of the OpenAI Agents SDK.
+
+A replay skips the calls that set up a server's session, such as a login. `agents/_mcp_sessions.py` therefore warns when
+a run continues on a new session, and this module shows it which session a tool uses.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +15,7 @@ from osprotocol.agents._mcp_sessions import McpServer
 
 
 def server_of(tool: FunctionTool) -> McpServer | None:
-    """Return None for other tools."""
+    """Return the MCP server that provides a tool, or None if the tool is not an MCP tool."""
     origin = get_function_tool_origin(tool)
     if origin is None or origin.type is not ToolOriginType.MCP:
         return None
@@ -19,14 +23,20 @@ def server_of(tool: FunctionTool) -> McpServer | None:
     def find_session() -> Any:
         server = _server_object(tool)
         session = getattr(server, "session", None)
-        return session if hasattr(session, "call_tool") else server  # a class of the user's may have none
+        # A custom server class may have no MCP client session. The server object then stands for the session.
+        return session if hasattr(session, "call_tool") else server
 
     return McpServer(origin.mcp_server_name, find_session)
 
 
 def _server_object(tool: FunctionTool) -> Any:
-    """Only private names lead from a prefetched tool to its server. Without them, each replay counts as a loss."""
+    """Return the SDK's object for the server of an MCP tool, or None if it cannot be found.
+
+    Only private attributes of the SDK lead from a prefetched tool to its server. If a release of the SDK removes them,
+    the session is unknown, and a run warns of a new session whenever it calls the server again after a replay.
+    """
     if (reference := getattr(tool, "_mcp_server_ref", None)) is not None:
         return reference()
-    invoke = getattr(tool.on_invoke_tool, "_invoke_tool_impl", None)  # a partial in openai-agents 0.24
+    # In openai-agents 0.24, this attribute is a `functools.partial` whose first argument is the server.
+    invoke = getattr(tool.on_invoke_tool, "_invoke_tool_impl", None)
     return next(iter(getattr(invoke, "args", ())), None)

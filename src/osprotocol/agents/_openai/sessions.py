@@ -1,4 +1,10 @@
-"""Reads and writes of a session of the OpenAI Agents SDK, as steps."""
+"""Turns the reads and writes of an OpenAI Agents SDK session into steps.
+
+A session stores a conversation's history outside the run. The SDK reads the history before an agent starts and appends
+to it as the agent proceeds. Without steps, a replay would read a history that already has the run's own items, and
+would add those items again. `_openai/runner.py` therefore passes the SDK a `SessionInSteps` in place of the user's
+session.
+"""
 
 from __future__ import annotations
 
@@ -27,19 +33,21 @@ from osprotocol.agents._openai.scope import Scope
 from osprotocol.context import Context, current_context, current_step
 
 _METHODS = ("get_items", "add_items", "pop_item", "clear_session")
+"""The methods of the SDK's `Session` protocol. The first reads, and the others write."""
 
 _writes_in_memory: WeakKeyDictionary[SQLiteSession, set[str]] = WeakKeyDictionary()
-"""The steps whose writes a session without a file has."""
+"""For each in-memory session, the idempotency keys of the steps whose writes that session object contains."""
 _checked: WeakKeyDictionary[Context, set[str]] = WeakKeyDictionary()
-"""The ids of the sessions that the replay of a run has looked into."""
+"""For each pass, the ids of the sessions that have already been checked for lost items."""
 
 
 def problem_of(session: Session) -> str | None:
-    """Why the calls of a session cannot be steps; None if they can."""
+    """Return why a session cannot be made durable, as a phrase for a message, or None if it can be."""
     if is_openai_responses_compaction_aware_session(session):
         return "compacts its history by a state that a restart loses; pass the session below it, and compact in a step"
     if isinstance(session, OpenAIConversationsSession):
         try:
+            # This property raises an error until the session has a conversation on OpenAI's server.
             _ = session.session_id
         except ValueError:
             return (
@@ -49,52 +57,66 @@ def problem_of(session: Session) -> str | None:
 
 
 def watch(session: Session) -> None:
-    """Warn from now on if the workflow's own code changes a session."""
+    """Patch a session so that it warns when workflow code writes to it directly, outside a step."""
     for name in _METHODS[1:]:
         text = f"session.{name}() in the workflow's own code is not durable, so each replay repeats it"
         warn_of_calls(session, name, f"{text}; call it in a step")
 
 
 async def save_stopped(scope: Scope, session: Session | None) -> None:
-    """Add the round of tool calls that a cancel has interrupted. The SDK stores a round only when it has ended."""
-    calls = [one for one in scope.response if one.type == "function_call"]
+    """Add the tool calls that a cancellation has interrupted, and their results, to the session.
+
+    The SDK stores a model response and its tool results only after all the calls have ended. Without this function, the
+    history would omit calls that may have had an effect. An unfinished call gets the result `INTERRUPTED`.
+    """
+    calls = [item for item in scope.response if item.type == "function_call"]
     name = stopped_turn_name("session.add_items")
-    ids = [call.call_id for call in calls]
-    if session is None or not calls or not keeps_stopped_turn(name, ids):
+    call_ids = [call.call_id for call in calls]
+    # `keeps_stopped_turn` is false if this pass is over, or if it replays a release that did not make this step.
+    if session is None or not calls or not keeps_stopped_turn(name, call_ids):
         return
-    asked = [one.model_dump(mode="json", exclude_unset=True, warnings=False) for one in scope.response]
+    response_items = [item.model_dump(mode="json", exclude_unset=True, warnings=False) for item in scope.response]
     results = [ItemHelpers.tool_call_output_item(call, scope.outputs.get(call.call_id, INTERRUPTED)) for call in calls]
 
     async def write() -> None:
-        latest = await awaited(session.get_items(limit=len(asked) + len(results)))
-        known = {(one.get("type"), one.get("call_id")) for one in latest}
-        has_calls = any(("function_call", id) in known for id in ids)  # it has stored them before an approval
-        missing = [one for one in results if (one["type"], one["call_id"]) not in known]
-        if missing:
-            await awaited(session.add_items(missing if has_calls else [*asked, *missing]))
+        latest = await awaited(session.get_items(limit=len(response_items) + len(results)))
+        stored_keys = {(item.get("type"), item.get("call_id")) for item in latest}
+        # The SDK has already stored the calls if it stopped for an approval.
+        has_calls = any(("function_call", call_id) in stored_keys for call_id in call_ids)
+        missing_results = [item for item in results if (item["type"], item["call_id"]) not in stored_keys]
+        if missing_results:
+            await awaited(session.add_items(missing_results if has_calls else [*response_items, *missing_results]))
 
-    await as_step(name, ids, write, raises=(Exception,))
+    await as_step(name, call_ids, write, raises=(Exception,))
 
 
 class SessionInSteps(Proxy):
-    """A replay reads the history that the run read before, and writes nothing again."""
+    """A proxy for a session, whose reads and writes are steps.
+
+    A replay gets the history that the first pass read, and does not repeat a write. The exception is an in-memory
+    session, which a replay fills again. `Proxy` provides `_target`, the user's session, and `_scope`, the state of the
+    agent's run.
+    """
 
     _target: Session
     _is_replayed = False
-    """Whether the previous call was."""
+    """Whether the most recent session step was replayed from the journal instead of being executed."""
     _latest: Sequence[Any] = ()
-    """The end of the history, as far as this run knows it."""
+    """The last items of the history, as far as this run has read or written them. Empty if they are unknown."""
 
     def __getattr__(self, name: str) -> Any:
-        found = super().__getattr__(name)
+        attribute = super().__getattr__(name)
         if name not in _METHODS:
-            if name.startswith("_") and callable(found):
-                raise AttributeError(name)  # an optional shortcut of the SDK, which would be no step
-            return found
+            if name.startswith("_") and callable(attribute):
+                # The SDK uses some private methods as shortcuts if they exist. Hide them, since they would bypass the
+                # steps.
+                raise AttributeError(name)
+            return attribute
 
-        @functools.wraps(found)  # by the signature, the SDK decides whether it passes its context
+        # Keep the signature: the SDK passes its run context only to a method that has a `wrapper` parameter.
+        @functools.wraps(attribute)
         async def method(*args: Any, **kwargs: Any) -> Any:
-            call = functools.partial(without_warning(found), *args, **kwargs)
+            call = functools.partial(without_warning(attribute), *args, **kwargs)
             return await (self._read(call) if name == "get_items" else self._write(name, call))
 
         return method
@@ -108,37 +130,49 @@ class SessionInSteps(Proxy):
         return items
 
     async def _write(self, method: str, call: functools.partial[Any]) -> Any:
+        """Make a writing call as a step, and return its result. `method` is the name of the session's method."""
         items = to_jsonable_python(call.args[0]) if method == "add_items" else []
-        written = _writes_in_memory.setdefault(self._target, set()) if self._is_in_memory else set()
+        applied_keys = _writes_in_memory.setdefault(self._target, set()) if self._is_in_memory else set()
+        # If the previous step was replayed, the earlier pass may have crashed in this step, after it had added the
+        # items.
         may_be_interrupted = self._is_replayed
 
         async def write() -> Any:
-            is_there = may_be_interrupted and await self._has_gained(items, call.keywords)
-            result = None if is_there else await awaited(call())
-            written.add(current_step().idempotency_key)
+            is_already_added = may_be_interrupted and await self._has_gained(items, call.keywords)
+            result = None if is_already_added else await awaited(call())
+            applied_keys.add(current_step().idempotency_key)
             return {"write": current_step().idempotency_key, "result": to_jsonable_python(result)}
 
         outcome = await self._step(method, write, call)
+        # After `pop_item` or `clear_session`, the end of the history is unknown.
         self._latest = [*self._latest, *items] if items else ()
-        if self._is_in_memory and outcome["write"] not in written:
-            written.add(outcome["write"])
-            await awaited(call())  # the session was made anew, and has lost that write
+        if self._is_in_memory and outcome["write"] not in applied_keys:
+            applied_keys.add(outcome["write"])
+            await awaited(call())  # The step was replayed, but this session object is new and lacks the write.
         elif self._is_replayed and items and not self._is_in_memory:
             await self._warn_if_empty(call.keywords)
         return outcome["result"]
 
     async def _warn_if_empty(self, options: dict[str, Any]) -> None:
-        """Warn if the session has none of the items that the run added before this replay."""
-        id, checked = self._target.session_id, _checked.setdefault(current_context(), set())
-        if id in checked or has_steps((".session.clear_session", ".session.pop_item")):
+        """Warn if the session is empty although the run added items to it before this replay.
+
+        `options` are the keyword arguments that the SDK passed to the session. Each session is checked once per pass.
+        """
+        session_id, checked_ids = self._target.session_id, _checked.setdefault(current_context(), set())
+        # An empty session is no surprise if the run itself has removed items.
+        if session_id in checked_ids or has_steps((".session.clear_session", ".session.pop_item")):
             return
-        checked.add(id)
-        with suppress(Exception):  # a replay does not depend on the session
+        checked_ids.add(session_id)
+        with suppress(Exception):  # A replay must succeed even if the session cannot be read.
             if not await awaited(self._target.get_items(limit=1, **options)):
-                lost = f"session {id!r} has lost the items that this run added"
+                lost = f"session {session_id!r} has lost the items that this run added"
                 warn(f"{lost}; unless you have cleared it, use a session that survives a restart")
 
     async def _step(self, method: str, body: Callable[[], Awaitable[Any]], call: functools.partial[Any]) -> Any:
+        """Execute or replay `body` as the step ``AGENT.session.METHOD``, and note whether it was replayed.
+
+        `call` is the SDK's call of the session. Only its arguments are used here.
+        """
         name, wrapper = f"{self._scope.agent}.session.{method}", call.keywords.get("wrapper")
         self._is_replayed = True
 
@@ -146,12 +180,18 @@ class SessionInSteps(Proxy):
             self._is_replayed = False
             return await body()
 
+        # A session that gets the SDK's `RunContextWrapper` may change the user's context, so record such changes.
         shared = None if wrapper is None else {"context": wrapper.context}
         content = to_jsonable_python(call.args, fallback=str)
+        # The step needs no call id (None): a session's calls follow one another.
         return await as_step(name, None, run, raises=(Exception,), shared=shared, content=content)
 
     async def _has_gained(self, items: list[Any], options: dict[str, Any]) -> bool:
-        """Whether the history has come to end in these items: a step added them, and its process died."""
+        """Return whether an interrupted try has already appended `items` to the session.
+
+        That is assumed if the history ends in these items. If it was known to end in equal items beforehand, the
+        comparison proves nothing, so the result is False and the items are added.
+        """
         if not items or self._latest[-len(items) :] == items:
             return False
         return bool(await awaited(self._target.get_items(limit=len(items), **options)) == items)

@@ -1,4 +1,9 @@
-"""`StreamedRun`: the SDK's `RunResultStreaming` for a run that continues after its approvals."""
+"""`StreamedRun`: the result of `run_streamed` in `agents/openai.py`.
+
+The SDK ends a streamed run whenever a tool needs an approval, and continuing takes a new run with a new
+`RunResultStreaming`. `StreamedRun` joins those runs into one stream of events. A background task runs the agent and
+puts the events on a queue, which the user's code reads through `stream_events`.
+"""
 
 from __future__ import annotations
 
@@ -10,18 +15,23 @@ from agents import Runner, RunResultStreaming, StreamEvent
 
 
 class StreamedRun:
-    """Has the attributes of the SDK's latest result. The agent starts when `stream_events` is read.
+    """A stand-in for `RunResultStreaming` that continues after approvals.
+
+    The agent starts when `stream_events` is first read. Other attributes come from the SDK's latest result.
 
     Args:
-        drive: runs the agent, with the function that it is given in place of `Runner.run`.
+        drive: runs the agent to its end, including approvals. It takes one argument, the function that it must call in
+            place of `Runner.run`.
     """
 
     def __init__(self, drive: Callable[[Any], Coroutine[Any, Any, Any]]) -> None:
         self._drive = drive
         self._events: asyncio.Queue[StreamEvent | None] = asyncio.Queue()
+        """The events that have yet to be read. None marks the end of the stream."""
         self._task: asyncio.Task[Any] | None = None
         self._result: RunResultStreaming | None = None
         self._stop: str | None = None
+        """The mode that was passed to `cancel`, or None if the run was not cancelled."""
 
     def __getattr__(self, name: str) -> Any:
         if name.startswith("_") or self._result is None:
@@ -30,19 +40,22 @@ class StreamedRun:
 
     @property
     def is_complete(self) -> bool:
-        """Whether the agent has ended."""
+        """Whether the agent has ended, or was cancelled with the mode ``immediate``."""
         return self._stop == "immediate" or (self._task is not None and self._task.done())
 
     def cancel(self, mode: Literal["immediate", "after_turn"] = "immediate") -> None:
-        """Stop the agent, now or after its turn."""
+        """Stop the agent, immediately or after its current turn."""
         self._stop = mode
         if self._result is not None:
             self._result.cancel(mode)
         if self._task is not None and mode == "immediate":
-            self._task.cancel()  # it may wait for people
+            self._task.cancel()  # The task may be waiting for an approval, where the SDK's cancel has no effect.
 
     async def stream_events(self) -> AsyncIterator[StreamEvent]:
-        """Yield the SDK's events. Those of a model's response come once it is stored."""
+        """Yield the SDK's events, and raise the agent's error if it fails.
+
+        The events of a model response arrive only after the response has been recorded.
+        """
         if self._task is None:
             if self.is_complete:
                 return
@@ -53,16 +66,20 @@ class StreamedRun:
                 if self._stop != "immediate":
                     yield event
         except asyncio.CancelledError:
+            # The reader was cancelled. Stop the agent too, and wait for its cleanup.
             if not self._task.cancelling():
                 self._task.cancel()
             await asyncio.wait([self._task])
             raise
-        self._events.put_nowait(None)  # for the next reader
+        self._events.put_nowait(None)  # Restore the end marker, so that another reader does not wait forever.
+        # Raise the task's error, unless it is the cancellation that `cancel` asked for.
         if not (self._stop and self._task.cancelled()):
             self._task.result()
 
     async def _run(self, *args: Any, **options: Any) -> RunResultStreaming:
+        """Run the agent until it ends or needs an approval, like `Runner.run`, and queue its events."""
         result = self._result = Runner.run_streamed(*args, **options)
+        # `cancel` was called before this result existed, for example during an approval.
         if self._stop is not None:
             result.cancel("after_turn")
         async for event in result.stream_events():

@@ -1,4 +1,13 @@
-"""Calls of the tools of the OpenAI Agents SDK, as steps."""
+"""Turns the tool calls of the OpenAI Agents SDK into steps, after applying the policy to each call.
+
+The SDK has no middleware. Instead, `install` arranges that within `run_agent` the SDK gets a proxy when it reads the
+attribute that executes a tool (see `_openai/proxies.py`). There is a proxy class for each kind of tool. In a proxy,
+`_owner` is the tool, `_target` is the attribute's real value, and `_scope` is the state of the agent's run
+(`_openai/scope.py`). The proxy asks the scope whether the call may run, and then executes it through `_ToolStep`.
+
+A *notice* is text that tells the model that its call was denied, or that an approver edited the arguments. *Guardrails*
+are the SDK's checks of a tool's input and output; `_openai/guardrails.py` records their answers.
+"""
 
 from __future__ import annotations
 
@@ -69,16 +78,18 @@ from osprotocol.context import current_context, current_step
 from osprotocol.errors import InvalidOptionError
 
 _OUTPUT, _USAGE, _TEXT = "osp:output", "osp:usage", "osp:text"
-"""The keys of a result that is more than plain JSON. Plain JSON is stored as it is."""
+"""The keys of the envelope in which `_ToolStep.dump` stores a result that is more than plain JSON."""
 _Outcome = tuple[Any, dict[str, Any]]
-"""The output of a tool, and what it added to the usage."""
+"""The output of a tool, and the token usage that the tool added, as JSON data."""
 
 
 def install() -> None:
-    """Make calls of tools steps in `run_agent`."""
-    given = _closure_of(handoff(Agent("probe"), on_handoff=lambda _: None).on_invoke_handoff)
-    require_internal(given.keys() >= {"agent", "on_handoff"}, "openai-agents", "the variables of handoff()")
+    """Patch the SDK's classes so that tool calls become steps within `run_agent`. Called once, on import."""
+    # Fail on import if the SDK has changed the private details that this module relies on.
+    closure = _closure_of(handoff(Agent("probe"), on_handoff=lambda _: None).on_invoke_handoff)
+    require_internal(closure.keys() >= {"agent", "on_handoff"}, "openai-agents", "the variables of handoff()")
     require_internal(hasattr(ItemHelpers, "tool_call_output_item"), "openai-agents", "tool_call_output_item")
+    # Each function is called as ``function(scope, owner, real_value)``, and returns what the SDK reads instead.
     substitute(Agent, tools=_checked)
     substitute(FunctionTool, on_invoke_tool=_FunctionInSteps.of, timeout_seconds=_timeout)
     substitute(CustomTool, on_invoke_tool=_CustomInSteps.of)
@@ -90,47 +101,64 @@ def install() -> None:
 
 
 def _output_item(make: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
-    """What the model and the session get of an output. Hooks, guardrails and the result see it without a notice."""
-    item, current = make(*args, **options), current_scope()
-    if current is not None and len(args) > 1:  # now past its guardrails
-        current.outputs.setdefault(item["call_id"], args[1])
-    if current is not None and (notice := current.notices.pop(item["call_id"], "")):
-        first: Any = notice if isinstance(item["output"], str) else [{"type": "input_text", "text": notice}]
-        item["output"] = first + item["output"]
+    """Wrap `ItemHelpers.tool_call_output_item` to put a pending notice before a tool's output.
+
+    The SDK calls that method (`make`) with a call and its output, to build the item for the model and the session.
+    Hooks, guardrails and the run's result see the output without the notice.
+    """
+    item, active_scope = make(*args, **options), current_scope()
+    # The output, `args[1]`, has passed its guardrails, so it may be streamed or saved if the run stops.
+    if active_scope is not None and len(args) > 1:
+        active_scope.outputs.setdefault(item["call_id"], args[1])
+    if active_scope is not None and (notice := active_scope.notices.pop(item["call_id"], "")):
+        prefix: Any = notice if isinstance(item["output"], str) else [{"type": "input_text", "text": notice}]
+        item["output"] = prefix + item["output"]
     return item
 
 
 def _timeout(scope: Scope, tool: FunctionTool, seconds: float | None) -> float | None:
-    """A step measures the time itself, so that the wait for people does not count and a replay has the same outcome."""
+    """Return the timeout that the SDK's runner should apply to a tool: None, unless the tool runs an agent.
+
+    Other tools are timed inside their step, by `invoke_function_tool`. That way the wait for an approval does not
+    count, and a replay has the same outcome.
+    """
     return None if _agent_of(tool) is None else seconds
 
 
 def _agent_of(tool: FunctionTool) -> str | None:
-    """The name of the agent that the tool is made of."""
+    """Return the name of the agent behind a tool made by `Agent.as_tool`, or None for any other tool."""
     origin = get_function_tool_origin(tool)
     return origin.agent_name if origin is not None and origin.type is ToolOriginType.AGENT_AS_TOOL else None
 
 
 def _checked(scope: Scope, agent: Agent[Any], tools: list[Tool]) -> list[Tool]:
+    """Return an agent's tools unchanged, after rejecting a `ComputerTool` and warning of a sandbox."""
     if isinstance(agent, SandboxAgent):
         warn(f"the sandbox of agent {agent.name!r} is not durable: a replay starts a new one; run it inside one step")
     for tool in tools:
         if isinstance(tool, ComputerTool):
             problem = "cannot be a step, because a restart loses its screen; run its agent inside one step"
+            # The SDK may turn the error into text for a model, so keep it for `run_agent` to raise again.
             scope.options.rejections.append(InvalidOptionError(f"tool {tool.name!r}", problem))
             scope.options.raise_rejection()
     return tools
 
 
 class _Reported(Exception):
-    """The last attempt of a tool has failed, and this is what the model is told."""
+    """Carries the text that the model gets after the last try of a tool has failed, as ``args[0]``."""
 
 
 class _ToolStep(StepCodec[_Outcome]):
-    """The step of one call. It keeps the output with its types, and what the tool adds to the usage and the context.
+    """The step for one tool call, and the codec of that step.
+
+    The step records the output with its Python types, the token usage that the tool adds, and the tool's changes to the
+    user's context object. `function` is the user's function behind the tool, if there is one.
 
     Attributes:
-        report: the last error of the tool that the model is to be told of, and in which words.
+        name: the name of the step, ``AGENT.TOOL``.
+        settings: the options of the step, such as ``retry``.
+        report: the tool's latest error and the text that the model should get for it, or None. `_raising` sets it, and
+            `dump_error` stores the text.
     """
 
     def __init__(
@@ -144,16 +172,25 @@ class _ToolStep(StepCodec[_Outcome]):
         self._user_call = UserCall(call.tool, function, schema=call.schema, injected={"ctx": context})
 
     def records(self) -> list[PastOperation]:
+        """Return the record of this step if the journal has one to replay or reuse, or else an empty list."""
         return step_records(self.name, self._call)
 
     async def run(self, body: Callable[[], Any], arguments: dict[str, Any], *, is_filtered: bool = False) -> Any:
+        """Execute or replay the step, and return the tool's output, or the text that reports its failure.
+
+        Args:
+            body: calls the tool. It may return an awaitable.
+            arguments: the arguments of the call, from which a limit may compute its key.
+            is_filtered: whether the tool has output guardrails.
+        """
         context, user_call = self._context, self._user_call._replace(kwargs=arguments)
 
         async def measured() -> _Outcome:
             self._record.keep_key(current_step().idempotency_key)
             if not isinstance(context, ToolContext):
                 return await awaited(body()), {}
-            # Each call has its own ToolContext, but agents that run beside it add to the same Usage.
+            # Each call has its own `ToolContext`, but concurrent calls share one `Usage`. Give this call a private
+            # copy, to measure only its own additions. They reach the shared object after the step, on replay too.
             usage, before = context.usage, _copy_of(context.usage)
             context.usage = _copy_of(usage)
             try:
@@ -163,7 +200,7 @@ class _ToolStep(StepCodec[_Outcome]):
 
         shared = {"context": context.context}
         try:
-            output, added = await as_step(
+            output, added_data = await as_step(
                 self.name,
                 self._call,
                 measured,
@@ -175,15 +212,23 @@ class _ToolStep(StepCodec[_Outcome]):
             )
         except _Reported as reported:
             return reported.args[0]
+        # Old releases only: a step that stored no key was made by 0.3.0 or earlier, where the step streamed its own
+        # result.
         if self._record.key is None and not is_filtered:
             self._transcript.skip_result(self._call)
-        if added:
+        if added_data:
             entries = context.usage.request_usage_entries[:]
-            context.usage.add(more := load_usage(added))
-            context.usage.request_usage_entries[:] = entries + more.request_usage_entries  # `add` may make one up
+            context.usage.add(added_usage := load_usage(added_data))
+            # `Usage.add` invents an entry for a single request that has none, so set the exact list afterward.
+            context.usage.request_usage_entries[:] = entries + added_usage.request_usage_entries
         return output
 
     def dump(self, value: _Outcome) -> Any:
+        """Return the output itself if it is plain JSON and no usage was added, or else an envelope.
+
+        The envelope has the output with type tags under `_OUTPUT`, and may have the usage under `_USAGE` and a fallback
+        text under `_TEXT`.
+        """
         output, added = value
         try:
             data = dump_tagged(output)
@@ -194,7 +239,8 @@ class _ToolStep(StepCodec[_Outcome]):
         stored = {_OUTPUT: data}
         if added:
             stored[_USAGE] = added
-        if "<locals>" in json.dumps(data):  # after a restart, a class that the tool defines does not exist
+        # A class that is defined inside a function may not exist after a restart, so also store the output as text.
+        if "<locals>" in json.dumps(data):
             stored[_TEXT] = str(output)
         return stored
 
@@ -209,11 +255,13 @@ class _ToolStep(StepCodec[_Outcome]):
             output = self._as_text(data[_TEXT], error)
         return output, data.get(_USAGE, {})
 
-    def _as_text(self, text: str, why: Exception) -> str:
-        warn(f"the result of step {self.name!r} is kept only as the text that the model gets: {why}")
+    def _as_text(self, text: str, cause: Exception) -> str:
+        """Warn that an output is kept only as text, and return that text."""
+        warn(f"the result of step {self.name!r} is kept only as the text that the model gets: {cause}")
         return text
 
     def dump_error(self, error: Exception) -> Any:
+        """Return the model's text for an error that has one, or None to store the error in the default way."""
         return {_OUTPUT: dump_tagged(self.report[1])} if self.report and self.report[0] is error else None
 
     def load_error(self, data: Any) -> Exception:
@@ -221,6 +269,7 @@ class _ToolStep(StepCodec[_Outcome]):
 
 
 def _is_plain(value: Any) -> bool:
+    """Return whether a value survives JSON unchanged, and cannot be mistaken for an envelope."""
     if type(value) is dict:
         return all(type(key) is str and key != _OUTPUT and _is_plain(item) for key, item in value.items())
     if type(value) is list:
@@ -229,13 +278,13 @@ def _is_plain(value: Any) -> bool:
 
 
 def _copy_of(usage: Usage) -> Usage:
-    made = copy.copy(usage)
-    made.request_usage_entries = usage.request_usage_entries[:]
-    return made
+    copied = copy.copy(usage)
+    copied.request_usage_entries = usage.request_usage_entries[:]
+    return copied
 
 
 def _added(before: Usage, after: Usage) -> dict[str, Any]:
-    """What a tool added to the usage, as JSON data. Empty if nothing."""
+    """Return the usage that was added between two snapshots, as JSON data. It is empty if nothing was added."""
     if after == before:
         return {}
     entries = after.request_usage_entries[len(before.request_usage_entries) :]
@@ -244,38 +293,55 @@ def _added(before: Usage, after: Usage) -> dict[str, Any]:
 
 
 def _difference(old: Any, new: Any) -> Any:
+    """Subtract the integers in `old` from those in `new`, through nested dicts. Other values come from `new`."""
     if isinstance(new, dict):
         return {name: _difference((old or {}).get(name), value) for name, value in new.items()}
     return new - (old or 0) if isinstance(new, int) else new
 
 
 class _FunctionInSteps(Proxy):
+    """The proxy for `FunctionTool.on_invoke_tool`. MCP tools and agents used as tools are function tools too."""
+
     _owner: FunctionTool
 
     @property
     def __signature__(self) -> inspect.Signature:
-        """The SDK gives less than a `ToolContext` to a function that asks for less; `invoke_function_tool` does so."""
+        """An empty signature, so that the SDK always passes this proxy the full `ToolContext`.
+
+        The SDK passes a reduced context to a function that is annotated with `RunContextWrapper`. The real function
+        still gets that reduced context, from `invoke_function_tool` inside the step.
+        """
         return inspect.Signature()
 
     async def __call__(self, context: ToolContext[Any], text: str) -> Any:
-        if running_step() is not None:  # the SDK has wrapped this proxy, and the call of its wrapper is the step
+        """Decide whether a call may run, run it, and return its output or the notice of its denial.
+
+        `text` is the call's arguments as the model wrote them, normally JSON.
+        """
+        # The SDK has wrapped this proxy in another function, whose call is already the step.
+        if running_step() is not None:
             return await self._target(context, text)
         tool = self._owner
         call = ToolCall.of_text(tool.name, context.tool_call_id, text, tool)
-        agent, record = _agent_of(tool), self._scope.record_of(call)
+        agent_name, record = _agent_of(tool), self._scope.record_of(call)
+        # An input guardrail rejected this call in an earlier pass. That stands even if a deploy has removed the
+        # guardrail.
         if (rejection := earlier_rejection(record)) is not None:
             return await _past_the_schema(tool, context, rejection, is_denied=True)
         step = _ToolStep(self._scope, call, context, getattr(tool, "__wrapped__", None))
-        execution = step.records if agent is None else partial(host_records, call.id)
-        decision = await self._scope.permit(call, execution)
-        if decision.allowed and (objection := objection_to(self._scope, call, execution)) is not None:
+        # This function looks up whether the call has already begun. An agent runs in a `ctx.host` instead of a step.
+        find_execution = step.records if agent_name is None else partial(host_records, call.id)
+        decision = await self._scope.permit(call, find_execution)
+        # A guardrail that allowed the call at first may object on replay. That stops the call if it has not begun.
+        if decision.allowed and (objection := objection_to(self._scope, call, find_execution)) is not None:
             decision = Outcome(False, call.arguments, objection)
+        # An approver has edited the arguments. `_output_item` passes the notice on to the model.
         if decision.arguments != call.arguments:
             text, self._scope.notices[call.id] = json.dumps(decision.arguments), decision.notice
         if not decision.allowed:
             output = decision.notice
-        elif agent is not None:
-            return as_filtered(record, tool, await self._run_agent(agent, context, text, decision))
+        elif agent_name is not None:
+            return as_filtered(record, tool, await self._run_agent(agent_name, context, text, decision))
         else:
             is_filtered = bool(tool.tool_output_guardrails)
             output = await step.run(
@@ -284,21 +350,32 @@ class _FunctionInSteps(Proxy):
                 is_filtered=is_filtered,
             )
             note_finished_call(server_of(tool))
-        shown = as_filtered(record, tool, output)
-        if not tool.tool_output_guardrails:  # or else the model may not be meant to see it
-            self._scope.outputs[call.id] = shown
-        return await _past_the_schema(tool, context, shown, is_denied=not decision.allowed or shown is not output)
+        # If an output guardrail replaced this output and was removed since, use its recorded replacement.
+        filtered_output = as_filtered(record, tool, output)
+        # Keep the output in case the run stops, unless guardrails have yet to check it.
+        if not tool.tool_output_guardrails:
+            self._scope.outputs[call.id] = filtered_output
+        return await _past_the_schema(
+            tool, context, filtered_output, is_denied=not decision.allowed or filtered_output is not output
+        )
 
     async def _invoke(self, step: _ToolStep, context: ToolContext[Any], text: str) -> Any:
+        """Call the real tool, with its timeout and error handling. This is the body of the step."""
         tool = _raising(self._owner, step)
         invoke = partial(invoke_function_tool, function_tool=tool, context=context, arguments=text)
         return await call_on(server_of(self._owner), invoke)
 
     async def _run_agent(self, agent: str, context: ToolContext[Any], text: str, decision: Outcome) -> Any:
-        """An agent as a tool is no step, but makes its own."""
-        outer, key = self._scope, (self._owner.name, context.tool_call_id)
-        refuse_limit(key[0], outer.options.tools.get(key[0], {}).get("limit"), "it runs an agent")
-        inner = outer.interrupted.pop(key, None) or Scope(outer.options, agent)
+        """Run an agent that is used as a tool, in a nested `ctx.host` with its own scope, and return its output.
+
+        The call is not a step, because the inner agent makes its own steps. If that agent stops for an approval, the
+        SDK calls the tool again after the decision, and the second call continues with the same inner scope.
+        """
+        outer, tool_and_call_id = self._scope, (self._owner.name, context.tool_call_id)
+        refuse_limit(
+            tool_and_call_id[0], outer.options.tools.get(tool_and_call_id[0], {}).get("limit"), "it runs an agent"
+        )
+        inner = outer.interrupted.pop(tool_and_call_id, None) or Scope(outer.options, agent)
         inner.expect_runner()
 
         async def run() -> Any:
@@ -308,30 +385,38 @@ class _FunctionInSteps(Proxy):
         output = await current_context().host(run(), key=context.tool_call_id)
         inner.finish()
         if inner.result is not None and inner.result.interruptions:
-            outer.interrupted[key] = inner
-            outer.grant(*key, decision)  # the SDK calls the tool again to continue
+            outer.interrupted[tool_and_call_id] = inner
+            outer.grant(*tool_and_call_id, decision)  # Let the SDK's second call pass without a new approval.
         elif not self._owner.tool_output_guardrails:
             outer.outputs[context.tool_call_id] = output
         return output
 
 
 def _with_arguments(context: ToolContext[Any], text: str) -> ToolContext[Any]:
-    """A context for the arguments that people approved. The SDK's may hold the model's, already parsed."""
+    """Return a context for the arguments in `text`, which an approver may have edited.
+
+    The SDK's context cannot be reused after an edit, because it may hold the model's arguments in parsed form.
+    """
     if text == context.tool_arguments:
         return context
-    kept = {
+    copied_fields = {
         name: getattr(context, name) for name in ("tool_call", "agent", "tool_name", "tool_namespace", "run_config")
     }
-    return ToolContext.from_agent_context(context, context.tool_call_id, tool_arguments=text, **kept)
+    return ToolContext.from_agent_context(context, context.tool_call_id, tool_arguments=text, **copied_fields)
 
 
 def _raising(tool: FunctionTool, step: _ToolStep) -> FunctionTool:
-    """Copy a tool so that it raises the errors which its step acts on, and notes what the model would be told."""
+    """Return a copy of a tool that raises the errors that its step must see, to retry or to pause a limit.
+
+    The SDK passes a tool's error to the tool's failure function. It gives the model the returned text, or raises the
+    error if the function returns None. The copy's failure function saves the text in ``step.report`` and returns None,
+    so that the model gets the text only after the last try.
+    """
 
     async def note(context: RunContextWrapper[Any], error: Exception) -> Any:
         text = await maybe_invoke_function_tool_failure_error_function(function_tool=tool, context=context, error=error)
         if isinstance(error, ModelBehaviorError):
-            return text  # only the model can correct its arguments
+            return text  # A retry would not help: only the model can correct its arguments.
         if not (step.settings.get("retry") or asks_to_pause(error)):
             return text
         step.report = None if text is None else (error, text)
@@ -341,11 +426,17 @@ def _raising(tool: FunctionTool, step: _ToolStep) -> FunctionTool:
 
 
 async def _past_the_schema(tool: FunctionTool, context: ToolContext[Any], output: Any, *, is_denied: bool) -> Any:
-    """Let an error or a denial reach the model, although it does not fit the schema of the tool's output."""
+    """Return `output`, after exempting it from the tool's output schema if it is an error text or a denial.
+
+    The SDK validates outputs against ``output_json_schema``, which such a text would fail. Text that does not look like
+    a JSON object is taken for an error if the tool uses the SDK's default failure function. `is_denied` says that the
+    text comes from the policy, an approver or a guardrail.
+    """
     if tool.output_json_schema is None or not isinstance(output, str) or output.lstrip().startswith("{"):
         return output
     if is_denied or resolve_function_tool_failure_error_function(tool) is default_tool_error_function:
-        # The SDK skips the schema after its default error function has run, which for a cancellation does nothing else.
+        # The SDK skips the validation if its default failure function has marked the context. Call that function with a
+        # cancellation, for which it has no other effect.
         default = set_function_tool_failure_error_function(copy.copy(tool))
         error = asyncio.CancelledError()
         await maybe_invoke_function_tool_failure_error_function(function_tool=default, context=context, error=error)
@@ -353,16 +444,22 @@ async def _past_the_schema(tool: FunctionTool, context: ToolContext[Any], output
 
 
 def _closure_of(invoke: Any) -> dict[str, Any]:
+    """Return by name the closure variables of a function, or of the functions among a partial's arguments."""
     functions = filter(inspect.isfunction, getattr(invoke, "args", (invoke,)))
-    return {name: one for function in functions for name, one in inspect.getclosurevars(function).nonlocals.items()}
+    return {name: value for function in functions for name, value in inspect.getclosurevars(function).nonlocals.items()}
 
 
 class _HandoffInSteps(Proxy):
-    """The `on_handoff` of a handoff is a step. A replay needs the agent without it, which only the closure tells."""
+    """The proxy for `Handoff.on_invoke_handoff`, which makes the user's ``on_handoff`` callback a step.
+
+    The real function calls ``on_handoff`` and returns the agent that takes over. A replay must return that agent
+    without calling the function, so the proxy reads the agent from the function's closure.
+    """
 
     async def __call__(self, context: RunContextWrapper[Any], text: str) -> Any:
-        given = _closure_of(self._target)
-        if given.get("on_handoff") is None or not isinstance(given.get("agent"), Agent) or is_old_journal():
+        closure = _closure_of(self._target)
+        # Make no step if there is no callback, if the agent is unknown, or if the journal is from 0.1, which made none.
+        if closure.get("on_handoff") is None or not isinstance(closure.get("agent"), Agent) or is_old_journal():
             return await self._target(context, text)
 
         async def hand_off() -> None:
@@ -380,41 +477,52 @@ class _HandoffInSteps(Proxy):
             shared=shared,
             user_call=user_call,
         )
-        return given["agent"]
+        return closure["agent"]
 
 
 class _LocalInSteps(Proxy):
-    """A part of a tool that is no function tool. People cannot change its arguments."""
+    """The base of the proxies for custom, shell and patch tools. Approvers cannot edit their arguments."""
 
     async def _run(
         self,
-        id: str,
+        call_id: str,
         arguments: dict[str, Any],
         context: RunContextWrapper[Any],
         body: Callable[[], Any],
         denied: Callable[[str], Any] = str,
     ) -> Any:
-        call = ToolCall(self._owner.name, id, arguments)
+        """Apply the policy to a call, and run `body` as a step if the call is allowed.
+
+        Otherwise return ``denied(notice)``, which converts the notice to the tool's result type.
+        """
+        call = ToolCall(self._owner.name, call_id, arguments)
         step = _ToolStep(self._scope, call, context)
         decision = await self._scope.permit(call, step.records)
         return await step.run(body, arguments) if decision.allowed else denied(decision.notice)
 
 
 class _CustomInSteps(_LocalInSteps):
+    """The proxy for `CustomTool.on_invoke_tool`, whose input is free text."""
+
     async def __call__(self, context: ToolContext[Any], text: str) -> Any:
         return await self._run(context.tool_call_id, {"input": text}, context, lambda: self._target(context, text))
 
 
 class _ShellInSteps(_LocalInSteps):
+    """The proxy for the executor of a `ShellTool` or `LocalShellTool`."""
+
     async def __call__(self, request: Any) -> Any:
         action = _given(to_jsonable_python(request.data.action))
         return await self._run(request.data.call_id, action, request.ctx_wrapper, lambda: self._target(request))
 
 
 class _EditorInSteps(_LocalInSteps):
+    """The proxy for the editor of an `ApplyPatchTool`. Each file operation is a step."""
+
     async def _edit(self, operation: ApplyPatchOperation) -> Any:
         arguments = _given({name: getattr(operation, name) for name in ("type", "path", "diff", "move_to")})
         return await self._run(
+            # The SDK gives an editor no call id, so the path serves as the id.
             operation.path,
             arguments,
             operation.ctx_wrapper,

@@ -1,4 +1,9 @@
-"""Warns of agents of the OpenAI Agents SDK that run in a workflow without `run_agent`."""
+"""Warns when hosted code runs an agent of the OpenAI Agents SDK without `run_agent`.
+
+Such an agent makes no steps, so a replay repeats its model requests and tool calls. It is detected by the asyncio tasks
+that the SDK's runner creates. Importing this module registers the check. `_openai/runner.py` logs the same warning from
+its wrappers of `Runner`.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +26,9 @@ _WATCHED_MODULES = (*_RUNNER_MODULES, "agents.run_internal.run_cancellation")
 
 
 def _notice(module: str) -> None:
-    # Each turn of an agent makes tasks. So do sessions, MCP servers and the closing of providers, which ask no model.
+    """Warn if the SDK's runner has created a task outside `run_agent`. `module` is the creator's module."""
+    # The runner creates tasks in every turn. Ignore the SDK's other modules: sessions, MCP servers and the closing of
+    # providers create tasks too, but call no model. `scope` is set only within `run_agent`.
     if module in _WATCHED_MODULES and scope.get() is None:
         warn(NOT_DURABLE)
 
