@@ -1,4 +1,8 @@
-"""What a request to a model has cost. The prices are those of the installed release of genai-prices."""
+"""Computes the cost of a model request, and charges it to the run's budget.
+
+Most providers report only tokens, but a budget may be in dollars. The adapters call `spend` after each response. Prices
+come from the installed release of the package genai-prices.
+"""
 
 from __future__ import annotations
 
@@ -23,20 +27,22 @@ def spend(
     provider: str | None = None,
     usd: float | Decimal | None = None,
 ) -> None:
-    """Add a request to what a step has spent.
+    """Add the tokens and the cost of a model request to a step's spending.
+
+    If the usage or the price is unknown, it counts as zero, and a run whose budget depends on it gets a warning.
 
     Args:
-        step: made the request.
-        model: its name, also as ``provider:name`` or ``provider/name``.
-        input_tokens: including those that were read from a cache or written to it.
-        output_tokens: including those of reasoning.
-        cache_read_tokens: of the input.
-        cache_write_tokens: of the input.
-        provider: its id in genai-prices. Default: the one that is known for the model.
-        usd: the cost, if the provider has told it.
+        step: the running step that made the request.
+        model: the model's name, which may have the form ``provider:name`` or ``provider/name``; None if unknown.
+        input_tokens: all input tokens, including those read from a cache or written to it.
+        output_tokens: all output tokens, including those for reasoning.
+        cache_read_tokens: how many of the input tokens were read from a cache.
+        cache_write_tokens: how many of the input tokens were written to a cache.
+        provider: the provider's id in genai-prices. By default, it is inferred from the model.
+        usd: the cost, if the provider has reported it. By default, it is computed from the tokens.
     """
     tokens = input_tokens + output_tokens
-    if not (tokens or usd):  # the frameworks put zeros where usage is missing
+    if not (tokens or usd):  # The frameworks report zeros when a response has no usage.
         warn_of_missing_usage(model)
         usd = 0
     if usd is None and model:
@@ -49,10 +55,16 @@ def spend(
 
 
 def _price(usage: Usage, model: str, provider: str | None) -> Decimal | None:
+    """Return the price of a request in dollars, or None if genai-prices does not know the model.
+
+    The first lookup that succeeds wins. For ``openrouter:openai/gpt-4o``, the order is: the full name with `provider`;
+    ``gpt-4o`` with the provider ``openrouter``, then with ``openai``; and both names without a provider.
+    """
     *prefixes, name = model.replace(":", "/", 1).split("/")
-    for reference, by in dict.fromkeys(
-        [(model, provider), *((name, one) for one in prefixes), (model, None), (name, None)]
+    # `dict.fromkeys` removes duplicates and keeps the order.
+    for model_ref, provider_id in dict.fromkeys(
+        [(model, provider), *((name, prefix) for prefix in prefixes), (model, None), (name, None)]
     ):
         with suppress(LookupError, ValueError):
-            return calc_price(usage, reference, provider_id=by).total_price
+            return calc_price(usage, model_ref, provider_id=provider_id).total_price
     return None

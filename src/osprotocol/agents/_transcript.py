@@ -1,8 +1,14 @@
-"""`Transcript`: keeps the stream equal to an agent's conversation.
+"""`Transcript`: keeps a run's stream consistent with an agent's conversation.
 
-What a model writes is a draft: it is replaced if the conversation gets something else. A result is sent once the
-framework's filters have seen it, which is by the next request to a model or the agent's end. It has a key of its own,
-so that it stays if that request fails. None of this is in the journal.
+A model's text is streamed while it is being written. Afterward the request may fail, or a hook or guardrail may change
+the response. The streamed response is therefore a *draft*, which is replaced if the conversation ends up with something
+else. A tool's result is streamed only after the framework's filters have seen it, that is, by the next model request or
+the end of the agent.
+
+For each response, an adapter calls `Transcript.draft`, then `Draft.write` for each piece of text, then
+`Transcript.revise` or `Transcript.settle` with the final message, and later `Transcript.send_results`. Readers of the
+stream group parts by a *ref*, the name and position of the step that sent them, and they discard a group that is sent
+again. None of this is recorded in the journal; a replay rebuilds the state without resending.
 """
 
 from __future__ import annotations
@@ -17,173 +23,218 @@ from osprotocol.agents._hosted import is_replaying, running_step, step_name
 from osprotocol.agents._streaming import EVENTS, Stream, as_part, call_part, result_part, send_final
 
 _PART_CHARACTERS = 65_536
+"""The most text in one part when a whole message is sent at once."""
 
 
 class Said(NamedTuple):
-    """A message of a model, as the stream shows it."""
+    """The text and the tool calls of a model's message. An empty instance stands for no message."""
 
     text: str = ""
     calls: Sequence[ModelToolCall] = ()
 
 
 class Draft:
-    """What the stream has of one response.
+    """What readers of the stream have received of one model response.
 
     Attributes:
-        ref: the name and key of its parts.
-        step: that has sent them in this pass.
-        has_events: whether its calls are sent.
-        calls: those that were, each with its part.
-        answered: the places of those whose results were sent too.
+        ref: the name and key under which the parts are sent. In a step, these are the step's name and position, and the
+            constructor's `ref` is ignored.
+        step: the try of the step that created the draft, or None if it was created outside a step, as on replay.
+        has_events: whether tool calls are streamed, in addition to text.
+        pieces: the pieces of text so far.
+        calls: the tool calls that were streamed, each with its encoded part.
+        answered: the indexes in `calls` of the calls whose results were streamed too.
     """
 
     def __init__(self, stream: Stream, ref: tuple[str, str]) -> None:
         self.step, self.has_events = running_step(), stream == EVENTS
         self._sender = as_agent_step(self.step)
+        """The step's interface for parts that can be withdrawn. None unless a worker in this process executes the
+        step."""
         self.ref = ref if self._sender is None else (self._sender.name, self._sender.position)
         self.pieces: list[str] = []
         self.calls: list[tuple[ModelToolCall, bytes]] = []
         self.answered: set[int] = set()
 
     def write(self, text: str) -> None:
-        """Send text, in its step."""
+        """Append a piece of text to the draft and stream it. Call this only in the draft's step."""
         self.pieces.append(text)
         self.send(as_part(text))
 
     def send(self, part: bytes) -> None:
-        """Send a part, in its step."""
+        """Stream an encoded part. Call this only in the draft's step."""
         if self._sender is not None:
             self._sender.send_part(part, self)
         elif self.step is not None:
             self.step.send(decode(part))
 
     def withdraw(self) -> None:
-        """Withdraw its parts, in its step."""
+        """Make readers discard the draft's parts. Call this only in the draft's step."""
         if self._sender is not None:
             self._sender.withdraw(self)
 
-    def shows(self, said: Said) -> bool:
-        """Whether readers have exactly this."""
-        calls = [call_part(*one) for one in said.calls if self.has_events]
-        return self.text == said.text and calls == [part for _, part in self.calls]
+    def shows(self, message: Said) -> bool:
+        """Return whether readers have received exactly this message."""
+        calls = [call_part(*call) for call in message.calls if self.has_events]
+        return self.text == message.text and calls == [part for _, part in self.calls]
 
-    def assume(self, said: Said) -> None:
-        """Note what readers have, without sending it."""
-        self.pieces, self.calls = [said.text], [(one, call_part(*one)) for one in said.calls if self.has_events]
+    def assume(self, message: Said) -> None:
+        """Set the draft's content to a message, without sending anything."""
+        self.pieces, self.calls = (
+            [message.text],
+            [(call, call_part(*call)) for call in message.calls if self.has_events],
+        )
 
     @property
     def text(self) -> str:
-        """All of it so far."""
+        """The draft's text so far."""
         return "".join(self.pieces)
 
     @property
     def is_running(self) -> bool:
-        """Whether its step runs here."""
+        """Whether the calling code runs in the draft's step."""
         return self.step is not None and self.step is running_step()
 
     def parts(self, *, with_text: bool = True) -> list[bytes]:
-        """The parts that say it all."""
+        """Return the encoded parts of the whole draft: its text, unless `with_text` is false, and then its calls."""
         text = self.text * with_text
-        pieces = [as_part(text[at : at + _PART_CHARACTERS]) for at in range(0, len(text), _PART_CHARACTERS)]
+        pieces = [as_part(text[start : start + _PART_CHARACTERS]) for start in range(0, len(text), _PART_CHARACTERS)]
         return pieces + [part for _, part in self.calls]
 
 
 class Transcript:
-    """The part of a stream that one run of an agent writes.
+    """The output that one run of an agent writes to the stream.
 
     Attributes:
-        stream: what it sends.
-        agent: its name, if it has one.
-        unsettled: the drafts since the last `settle`, if the agent makes one request at a time.
+        stream: the adapter's `stream` option, which says what is sent.
+        agent: the agent's name, or an empty string.
+        unsettled: the drafts created since the last `settle`. An adapter whose agent makes concurrent requests keeps
+            its own lists instead, and passes them as `into`.
     """
 
     def __init__(self, stream: Stream = False, agent: str = "") -> None:
         self.stream, self.agent = stream, agent
         self.unsettled: list[Draft] = []
         self._by_ref: dict[tuple[str, str], list[Draft]] = {}
+        """The drafts under each ref. A step has several if it makes several requests, for example to fallback
+        models."""
         self._open: list[Draft] = []
+        """The drafts with calls whose results have yet to be streamed, oldest first."""
         self._ids: set[str] = set()
+        """The ids of the tool calls in all messages so far."""
 
     def draft(self, ref: tuple[str, str] = ("", ""), into: list[Draft] | None = None) -> Draft:
-        """Begin a response: in the running step, or else with this name and key."""
+        """Create and return the draft for a new response.
+
+        Args:
+            ref: the name and key for the draft's parts. Needed only outside a step.
+            into: the list to append the draft to. Default: `unsettled`.
+        """
         draft, drafts = Draft(self.stream, ref), self.unsettled if into is None else into
-        known = self._by_ref.setdefault(draft.ref, [])
-        if known and known[-1].step is not draft.step:  # readers have discarded the step's earlier try
-            drafts[:] = [one for one in drafts if one not in known]
-            known.clear()
-        known.append(draft)
+        same_ref_drafts = self._by_ref.setdefault(draft.ref, [])
+        # This is a new try of the step, and readers have discarded the parts of the earlier try.
+        if same_ref_drafts and same_ref_drafts[-1].step is not draft.step:
+            drafts[:] = [other for other in drafts if other not in same_ref_drafts]
+            same_ref_drafts.clear()
+        same_ref_drafts.append(draft)
         drafts.append(draft)
         return draft
 
     def replayed(self, record: PastOperation, into: list[Draft] | None = None) -> Draft:
-        """Return the draft of a step that an earlier pass has executed. That step has sent the earlier results."""
+        """Create and return the draft for a model step that was replayed from `record`.
+
+        The pass that executed the step has already streamed the results of all earlier calls, so they are marked as
+        sent.
+        """
         while self._open:
             earlier = self._open.pop()
             earlier.answered.update(range(len(earlier.calls)))
         return self.draft((record.name, record.position), into)
 
     def fail(self, draft: Draft) -> None:
-        """Withdraw the draft of a request that has failed, in its step."""
+        """Withdraw the draft of a model request that has failed."""
         self.revise(draft, Said())
 
-    def revise(self, draft: Draft, said: Said, *, is_sent: bool = False) -> None:
-        """Make the stream show this in place of a draft. With `is_sent`, an earlier pass has seen to that."""
-        text, calls, is_shown = draft.text, draft.calls, draft.shows(said)
-        draft.assume(said)
-        self._ids.update(one.id for one in said.calls)
+    def revise(self, draft: Draft, message: Said, *, is_sent: bool = False) -> None:
+        """Make the stream show a message in place of a draft, sending only what is necessary.
+
+        With `is_sent`, an earlier pass has already streamed the message, and only the draft's state is updated.
+        """
+        old_text, old_calls, is_shown = draft.text, draft.calls, draft.shows(message)
+        draft.assume(message)
+        self._ids.update(call.id for call in message.calls)
         if len(draft.answered) < len(draft.calls) and draft not in self._open:
             self._open.append(draft)
         if is_sent or is_shown:
             return
-        is_continued = not calls and text in ("", said.text)
+        # Nothing has to be withdrawn if readers have no calls, and either no text or exactly the final text.
+        can_append = not old_calls and old_text in ("", message.text)
         if draft.is_running:
-            if not is_continued:
+            if not can_append:
                 draft.withdraw()
-            for part in draft.parts(with_text=not (is_continued and text)):
+            for part in draft.parts(with_text=not (can_append and old_text)):
                 draft.send(part)
         elif _is_new():
-            parts = [part for one in self._by_ref[draft.ref] for part in one.parts()]
-            is_first = draft.step is not None and not (text or calls) and len(self._by_ref[draft.ref]) == 1
-            send_final(*draft.ref, parts, replaces=not is_first)
+            # Outside the step, a single draft cannot be withdrawn. Send all drafts of the ref again, and replace the
+            # earlier parts unless the step is known to have sent none.
+            parts = [part for sibling in self._by_ref[draft.ref] for part in sibling.parts()]
+            is_first_output = (
+                draft.step is not None and not (old_text or old_calls) and len(self._by_ref[draft.ref]) == 1
+            )
+            send_final(*draft.ref, parts, replaces=not is_first_output)
 
-    def settle(self, said: Said | None) -> None:
-        """Let the last draft show what the conversation has got, if anything, and withdraw the others."""
+    def settle(self, message: Said | None) -> None:
+        """Finalize the `unsettled` drafts: the last shows the conversation's message, and the others are withdrawn.
+
+        Pass None if the conversation got no message, to withdraw all drafts.
+        """
         drafts, self.unsettled = self.unsettled, []
         for draft in drafts:
-            self.revise(draft, said if said is not None and draft is drafts[-1] else Said())
+            self.revise(draft, message if message is not None and draft is drafts[-1] else Said())
 
     def expect(self, call: ModelToolCall, ref: tuple[str, str]) -> None:
-        """Prepare for the result of a call, in case it was made before this transcript began."""
+        """Register a call that may predate this transcript, so that `send_results` can stream its result."""
         if call.id not in self._ids:
             self.revise(Draft(self.stream, ref), Said(calls=[call]), is_sent=True)
 
     def skip_result(self, id: str | None) -> None:
-        """Note that a result was sent. In release 0.3.0, the tool's step did that."""
-        if (found := self._find(id)) is not None:
-            found[0].answered.add(found[1])
+        """Mark the result of the call with this id as sent. Release 0.3.0 sent results from the tool's own step."""
+        if (match := self._find(id)) is not None:
+            # The match is a draft and the call's index in it.
+            match[0].answered.add(match[1])
 
     def send_results(self, results: Iterable[tuple[str | None, Any]]) -> None:
-        """Send those of these results, by the ids of their calls, that the stream lacks."""
-        for id, result in results if self._open else ():
-            if (found := self._find(id)) is None:
+        """Stream the results that readers lack, given pairs of a call id and a result. Other pairs are ignored."""
+        for call_id, result in results if self._open else ():
+            if (match := self._find(call_id)) is None:
                 continue
-            draft, place = found
-            draft.answered.add(place)
-            call = draft.calls[place][0]
+            draft, index = match
+            draft.answered.add(index)
+            call = draft.calls[index][0]
             part, name = result_part(call.id, call.tool, result), f"{self.agent}.{call.tool}".removeprefix(".")
             if draft.is_running:
                 draft.send(part)
             elif _is_new():
-                send_final(step_name(name), f"{draft.ref[1]}/{place + 1}", [part])
-        self._open = [one for one in self._open if len(one.answered) < len(one.calls)]
+                # The result gets its own key, so that it remains if the next model request fails.
+                send_final(step_name(name), f"{draft.ref[1]}/{index + 1}", [part])
+        self._open = [open_draft for open_draft in self._open if len(open_draft.answered) < len(open_draft.calls)]
 
-    def _find(self, id: str | None) -> tuple[Draft, int] | None:
-        places = ((one, at, call) for one in reversed(self._open) for at, (call, _) in enumerate(one.calls))
-        return next(((one, at) for one, at, call in places if call.id == id and at not in one.answered), None)
+    def _find(self, call_id: str | None) -> tuple[Draft, int] | None:
+        """Return the newest draft that has an unanswered call with this id, and the call's index; or None."""
+        candidates = (
+            (draft, index, call) for draft in reversed(self._open) for index, (call, _) in enumerate(draft.calls)
+        )
+        return next(
+            ((draft, index) for draft, index, call in candidates if call.id == call_id and index not in draft.answered),
+            None,
+        )
 
 
 def _is_new() -> bool:
-    """Whether no earlier pass is known to have come here. If one has, readers discard what it sent."""
+    """Return whether parts should be sent now, because no earlier pass is known to have reached this point.
+
+    Returning True wrongly does no harm: readers then discard what the earlier pass sent under the same ref.
+    """
     run = workflow_run()
     if run is None or run.is_gone:
         return False

@@ -1,4 +1,9 @@
-"""A budget needs the usage of each response. A stream of Chat Completions has it only on request."""
+"""Obtains the token usage of streamed model responses, which a run's budget needs.
+
+OpenAI's Chat Completions API reports the usage of a stream only if the request has the option
+``stream_options={"include_usage": True}``. Some compatible servers reject that option. `UsageRequest` therefore tries
+with the option and falls back to a request without it. The adapters for LangGraph and the OpenAI Agents SDK use it.
+"""
 
 from __future__ import annotations
 
@@ -10,16 +15,17 @@ from osprotocol._runtime.adapters import workflow_run
 T = TypeVar("T")
 _OPTION_NAMES = ("stream_options", "include_usage")
 _INVALID_REQUEST = (400, 422)
+"""The HTTP status codes with which servers reject an invalid request."""
 
 
 def has_budget() -> bool:
-    """Whether a budget limits the run whose code or step executes here."""
+    """Return whether the current run is limited by a budget. False outside a run."""
     run = workflow_run()
     return run is not None and run.has_budget
 
 
 def warn_of_missing_usage(model: str | None) -> None:
-    """Tell a run with a budget that a response did not count."""
+    """Warn that a response had no usage and was not counted, if the current run has a budget."""
     run = workflow_run()
     if run is not None and run.has_budget:
         problem = f"a response of model {model or 'unknown'!r} has no usage, so it does not count toward the budget"
@@ -27,19 +33,19 @@ def warn_of_missing_usage(model: str | None) -> None:
 
 
 def names_usage_option(error: Exception) -> bool:
-    """Whether an error is about the request for usage."""
+    """Return whether an error's message mentions the option that requests usage."""
     return any(name in str(error) for name in _OPTION_NAMES)
 
 
 class _Rejecting(set[Hashable]):
-    """The models whose servers have rejected the option in this pass."""
+    """The models whose servers have rejected the usage option in this pass."""
 
 
 class UsageRequest:
-    """Streams a response with its usage, or without it if the server rejects that option.
+    """One streamed model request, which asks for usage unless the server rejects that option.
 
     Args:
-        model: tells it from other models and servers of the run.
+        model: a key that distinguishes this model and its server from the others that the run uses.
     """
 
     def __init__(self, model: Hashable) -> None:
@@ -47,12 +53,19 @@ class UsageRequest:
         self._model = model
         self._rejecting = _Rejecting() if run is None else run.local(_Rejecting)
         self._has_begun = False
+        """Whether a chunk has been yielded. After that, a second request would duplicate output."""
         self._is_rejected = False
+        """Whether the first request failed with an error that mentions the usage option."""
 
     async def stream(
         self, asking: Callable[[], AsyncIterator[T]], plain: Callable[[], AsyncIterator[T]]
     ) -> AsyncIterator[T]:
-        """Yield the chunks of the request that is `asking` for usage, or else of the `plain` one."""
+        """Yield the chunks of the response.
+
+        Args:
+            asking: makes the request with the usage option.
+            plain: makes the request without the option, as the fallback.
+        """
         if self._model not in self._rejecting:
             try:
                 async for chunk in asking():
@@ -68,7 +81,7 @@ class UsageRequest:
         self._remember_rejection()
 
     def stream_blocking(self, asking: Callable[[], Iterator[T]], plain: Callable[[], Iterator[T]]) -> Iterator[T]:
-        """Likewise, in a thread."""
+        """Yield the chunks of the response like `stream`, for a synchronous client."""
         if self._model not in self._rejecting:
             try:
                 for chunk in asking():
@@ -83,7 +96,11 @@ class UsageRequest:
         self._remember_rejection()
 
     def _note_failure(self, error: Exception) -> bool:
-        """Return whether the option may be the cause. If something else is, the plain request fails too."""
+        """Note an error of the first request, and return whether to try again without the usage option.
+
+        The option is suspected if the error mentions it, or if the server calls the request invalid without naming
+        another cause. A wrong guess costs one more request, which then fails too.
+        """
         if self._has_begun:
             return False
         self._is_rejected = names_usage_option(error)
@@ -92,6 +109,10 @@ class UsageRequest:
         return self._is_rejected or (is_invalid and not has_other_cause)
 
     def _remember_rejection(self) -> None:
-        """Only once the plain request has worked: an error may name the option because it quotes the whole request."""
+        """Omit the usage option for this model for the rest of the pass, if the first error mentioned the option.
+
+        Call this only after the fallback has succeeded: an error may mention the option merely because it quotes the
+        whole request.
+        """
         if self._is_rejected:
             self._rejecting.add(self._model)

@@ -1,7 +1,12 @@
-"""Verdicts: the rule that a tool call got when it was first made. A replay applies it, whatever the policy is now.
+"""Records the rule that a tool call got from the policy, so that a replay applies the same rule.
 
-It is part of the call's record. Releases up to 0.2.0 stored none. There, the request or the step of a call shows what
-its verdict was.
+A deploy may change the policy while a run is waiting. If a replay then skipped an approval that the journal has, or
+added one before a finished call, it would not match the journal. The first rule for a call (`Allow`, `Ask` or `Deny`)
+is therefore stored as its *verdict*, in the call's `CallRecord`. A new `Ask` or `Deny` can still take effect while it
+is not too late to stop the call.
+
+An adapter creates a `Verdict` for each call, and `_apply` in `agents/consent.py` acts on its `rule`. Releases up to
+0.2.0 stored no verdicts. For their runs, the rule is inferred from the call's approval request or step in the journal.
 """
 
 from __future__ import annotations
@@ -16,18 +21,20 @@ from osprotocol.agents.policy import Allow, Ask, Deny, Policy, rule_for
 from osprotocol.protocol.approval import ApprovalConfig
 
 EARLIER_CONSENT = "earlier-consent"
-"""The step that precedes a request under ``Ask(rest_of_run=True)``."""
+"""The name of the step that precedes a request under ``Ask(rest_of_run=True)``, to look up an earlier approval."""
 _QUESTIONS = {("request", "approval"), ("step", EARLIER_CONSENT)}
+"""The (kind, name) pairs of the operations that are part of asking for an approval."""
 
 
 class History(NamedTuple):
-    """What the journal has of a call, as far as this pass has yet to replay it.
+    """The journal's records that concern one tool call, and that this pass has yet to replay.
 
     Attributes:
-        consent: the records in the place where people are asked about it.
-        execution: those of its step, or of the agent that it runs.
-        next_turn: those of the next request to the model. What follows that belongs to another call with the same id.
-        is_passed: whether anything else shows that the code has acted on its verdict.
+        consent: the records at the position where an approval for the call would be requested.
+        execution: the records of the call's step, or of the agent that the tool runs.
+        next_turn: the records of the next model request. Models may reuse call ids, so anything recorded after this
+            belongs to another call.
+        is_passed: whether other evidence shows that an earlier pass has acted on the verdict.
     """
 
     consent: Sequence[PastOperation] = ()
@@ -37,31 +44,38 @@ class History(NamedTuple):
 
     @property
     def has_begun(self) -> bool:
-        """Whether the tool has begun."""
+        """Whether an earlier pass has started the tool for this call."""
         return bool(self.execution) and _order(self.execution) <= _order(self.next_turn)
 
     @property
     def is_over(self) -> bool:
-        """Whether it is too late to stop the call."""
+        """Whether it is too late to stop the call, because it has begun or the run has moved on."""
+        # The last condition means that the journal has a next model request, which no retry has set aside.
         return self.is_passed or self.has_begun or not _order(self.next_turn)[0]
 
     @property
     def questions(self) -> list[PastOperation]:
-        """The records that may be of asking people about it."""
+        """The approval records that may belong to this call: those not later than its execution and the next turn."""
         until = min(_order(self.execution), _order(self.next_turn))
-        return [one for one in self.consent if _is_question(one) and _order([one]) <= until]
+        return [record for record in self.consent if _is_question(record) and _order([record]) <= until]
 
     def question_about(self, tool: str, arguments: dict[str, Any]) -> Ask | None:
-        """Return the question that was asked about exactly this call, and let its request replay under any rules."""
-        found = None
+        """Return the `Ask` under which an approval was requested for exactly this call, or None if none was.
+
+        The journal yields only the rule's `message` and `rest_of_run`. As a side effect, a matching request is allowed
+        to replay even if its approval settings have changed.
+        """
+        rule_from_step = None
         for question in self.questions:
+            # The step `EARLIER_CONSENT` exists only under `rest_of_run`. No request follows it if it found an earlier
+            # approval.
             if question.kind == "step" and question.has_arguments(tool, arguments):
-                found = Ask(rest_of_run=True)
+                rule_from_step = Ask(rest_of_run=True)
             elif (prompt := question.prompt) is not None:
-                rule = Ask(message=prompt, rest_of_run=found is not None)
+                rule = Ask(message=prompt, rest_of_run=rule_from_step is not None)
                 if question.adopt_request(prompt, payload_of(rule, tool, arguments)):
                     return rule
-        return found
+        return rule_from_step
 
 
 def _is_question(record: PastOperation) -> bool:
@@ -69,25 +83,36 @@ def _is_question(record: PastOperation) -> bool:
 
 
 def _order(records: Sequence[PastOperation]) -> tuple[bool, float]:
-    """Return when the first of some records was made. Those that a retry has set aside follow those that it keeps."""
+    """Return a sort key for the earliest of some records: (is set aside, event number).
+
+    Records that a retry has set aside sort after those that it has kept. An empty sequence sorts last.
+    """
     return min(((record.is_set_aside, record.event_number) for record in records), default=(True, float("inf")))
 
 
 class Verdict:
-    """The verdict on one call. Outside a workflow's own code, it is the current rule.
+    """The rule to apply to one tool call. The constructor loads or infers the rule, and normally stores it.
+
+    Inside a step or outside a run, nothing is stored, and the rule is `current`.
+
+    A call's record has a verdict for each *form* of the call, a digest of its tool and arguments, because middleware
+    may change both. A stored verdict is a dict with the key ``tool``, and also ``ask`` and ``inferred`` for `Ask`, or
+    ``deny`` for `Deny`. Both ``ask`` and ``deny`` are present if the policy stopped the call after its approval.
 
     Args:
-        policy: the current one.
+        policy: the policy of the current code.
         tool: the name of the tool.
-        arguments: of the call.
+        arguments: the arguments of the call.
         current: the rule that the call would get if it were new.
-        call: tells it from equal calls that are made side by side.
-        history: looks the call up, given the arguments that it runs with. Default: by the position of the caller.
-        record: of the call. It has a verdict for each form that middleware gives the call.
+        call: JSON data, such as the call's id, that distinguishes the call from equal concurrent calls.
+        history: looks up the call in the journal, given the arguments that it runs with. By default, the records at the
+            caller's position are used.
+        record: the call's record. Without it, the verdict is stored in a record of its own.
 
     Attributes:
-        rule: the one to apply.
-        is_from_release: a release up to 0.2.0 has delivered people's decision, so later records have its wording.
+        rule: the rule to apply.
+        is_from_release: whether a release up to 0.2.0 has delivered the approvers' decision. Later records then contain
+            that release's wording of the decision, so the model must get the same wording.
     """
 
     def __init__(
@@ -103,20 +128,29 @@ class Verdict:
         self.tool, self.arguments, self.rule, self.is_from_release = tool, arguments, current, False
         self._policy, self._current, self._history = policy, current, history or self._history_here
         self._stored: dict[str, Any] = {}
+        """The verdict in its stored form. Empty if none has been stored yet."""
         self._is_inferred = False
-        alone = CallRecord.of_verdict(call, tool, arguments)
-        self._run = workflow_run() if alone.is_durable else None
+        """Whether an `Ask` was reconstructed from the journal, so that its approval settings may not be the original
+        ones."""
+        standalone_record = CallRecord.of_verdict(call, tool, arguments)
+        self._run = workflow_run() if standalone_record.is_durable else None
         if self._run is None:
             return
         self._look_ahead = self._run.lookahead()
-        self._record = alone if record is None or alone.fields else record
-        self._form = None if self._record is alone else digest_of_arguments(tool, arguments)
-        self._stored = dict(alone.fields or self._record.fields.get("verdicts", {}).get(self._form, {}))
+        # An existing standalone verdict takes precedence. Release 0.3.0 stored all verdicts that way.
+        self._record = standalone_record if record is None or standalone_record.fields else record
+        # None means that the record's fields are the verdict itself.
+        self._form = None if self._record is standalone_record else digest_of_arguments(tool, arguments)
+        self._stored = dict(standalone_record.fields or self._record.fields.get("verdicts", {}).get(self._form, {}))
         self.rule = self._replayed() if self._stored else self._inferred()
         self.record()
 
     def _replayed(self) -> Allow | Ask | Deny:
-        """Return the stored rule, or a current one that holds a call which has not begun and has no request."""
+        """Return the rule for a call that has a stored verdict.
+
+        A stored `Deny` always stands. A stored `Allow` or `Ask` gives way to a current `Ask` or `Deny`, but only if no
+        approval has been requested for the call and it is not too late to stop it.
+        """
         ask, self._is_inferred = self._stored.get("ask"), self._stored.get("inferred", False)
         if ask is None and "deny" in self._stored:
             return Deny(self._stored["deny"])
@@ -129,13 +163,21 @@ class Verdict:
         return rule if isinstance(self._current, Allow) or history.is_over else self._current
 
     def _inferred(self) -> Allow | Ask | Deny:
-        """Return the rule that the journal proves, or else the current one."""
+        """Return the rule for a call without a stored verdict.
+
+        For a new call, that is the current rule. If an earlier pass has handled the call, it is the rule that the
+        journal shows to have been applied.
+        """
         assert self._run is not None
         history, current = self._history(self.arguments), self._current
         if (asked := history.question_about(self.tool, self.arguments)) is not None:
             self._is_inferred = True
-            self.is_from_release = any(one.kind == "request" and one.has_outcome for one in history.questions)
+            self.is_from_release = any(
+                question.kind == "request" and question.has_outcome for question in history.questions
+            )
             return Ask(current.config, asked.message, asked.rest_of_run) if isinstance(current, Ask) else asked
+        # Old releases only: 0.3.0 did not record that a guard (middleware or a guardrail) blocked a call. If it
+        # continued past this call without executing it, the call may have been blocked, so ask a person.
         is_about_to_run = isinstance(current, Allow) and self._form and not history.is_over
         if is_about_to_run and self._run.was_passed_by_old_release():
             return Ask(message=f"Allow {self.tool}? A guard may have blocked this call before an upgrade.")
@@ -144,7 +186,11 @@ class Verdict:
         return Allow() if history.has_begun and not history.questions else current
 
     def _rule_before_patterns(self) -> Allow | Deny | None:
-        """Return the rule that a release up to 0.2.0 applied without a trace, if a pattern overrules it today."""
+        """Old releases only: return the `Allow` or `Deny` that a release up to 0.2.0 applied to the call.
+
+        Those releases knew only exact names and ``*``, and these two rules left no trace in the journal. Return None
+        unless such a release may have executed the run and a pattern gives the call a different rule today.
+        """
         assert self._run is not None
         if callable(self._policy) or not self._run.may_lack_verdicts:
             return None
@@ -153,37 +199,53 @@ class Verdict:
         return literal if is_overruled and isinstance(literal, Allow | Deny) else None
 
     def _history_here(self, arguments: dict[str, Any]) -> History:
-        """Return the history of a call whose step only the user's code knows."""
+        """Return the call's history from the records at the caller's position.
+
+        This is the default, as for `consent`, where the user's code executes the tool and its step is unknown.
+        """
         assert self._run is not None
+        # Hosted code has no fixed order of positions to look ahead in.
         if self._look_ahead is None:
             return self._history_in_host()
         first, second, is_passed = self._look_ahead()
         consent = [first]
         if first is not None and first.name == EARLIER_CONSENT:
             consent.append(second)
+        # A retry may have moved the call's approval away from its position.
         if self._stored:
             consent += self._run.reusable_approvals()
         return History([record for record in consent if record is not None], is_passed=is_passed)
 
     def _history_in_host(self) -> History:
+        """Return the call's history from the records in the enclosing `ctx.host`."""
         host = current_host()
         assert host is not None
-        # Without a verdict, a request among other operations may be about an equal call.
-        is_own = self._stored or all(map(_is_question, host.past_operations()))
-        consent = list(host.past_operations(with_nested=False)) if is_own else []
+        # Without a stored verdict, a request in a host that also has other operations may be about another, equal call.
+        can_attribute_requests = self._stored or all(map(_is_question, host.past_operations()))
+        consent = list(host.past_operations(with_nested=False)) if can_attribute_requests else []
         return History(consent, is_passed=host.run.has_more_to_replay)
 
     def denial_after_approval(self, approved: dict[str, Any]) -> str | None:
-        """Return the reason for which the policy stops a call that people have approved, if it has not begun."""
+        """Return why the policy denies a call that people have approved, or None if the call may run.
+
+        The policy is applied to the `approved` arguments, because an approver may have edited them, or a deploy may
+        have added a `Deny` during the wait. A call that is too late to stop is not denied. Call `record` afterward, to
+        store the denial.
+        """
         if "deny" not in self._stored and self._run is not None:
-            is_known = approved == self.arguments and callable(self._policy)
-            rule = self._current if is_known else rule_for(self._policy, self.tool, approved)
+            # Do not call a policy function a second time with the same arguments.
+            can_reuse_rule = approved == self.arguments and callable(self._policy)
+            rule = self._current if can_reuse_rule else rule_for(self._policy, self.tool, approved)
             if isinstance(rule, Deny) and not self._history(approved).is_over:
                 self._stored["deny"] = rule.reason
         return self._stored.get("deny")
 
     def record(self) -> None:
-        """Store the verdict. A first one waits for the end of the replay, which may still contradict it."""
+        """Store the verdict in the call's record.
+
+        A first verdict is not stored while the journal has more to replay, which could still contradict it, nor if
+        `is_from_release` is true.
+        """
         if self._run is None:
             return
         if not self._stored and (self._run.has_more_to_replay or self.is_from_release):
@@ -203,5 +265,5 @@ class Verdict:
 
 
 def payload_of(rule: Ask, tool: str, arguments: dict[str, Any]) -> dict[str, Any]:
-    """Return the payload of the request about a call."""
+    """Return the payload of the approval request for a call. Approvers may set its ``rest_of_run`` to true."""
     return {"tool": tool, "arguments": arguments} | ({"rest_of_run": False} if rule.rest_of_run else {})

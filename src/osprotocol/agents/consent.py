@@ -1,4 +1,9 @@
-"""`consent`: whether an agent may call a tool, from its policy or from people."""
+"""`consent`: decides whether an agent may call a tool, by its policy or by asking people.
+
+A hand-written agent loop calls `consent` before each tool call. The framework adapters share its two halves, `_apply`
+and `ask`, through `agents/_decisions.py`. `agents/policy.py` finds the rule for a call. `agents/_verdicts.py` records
+that rule as the call's *verdict*, so that a replay applies it even if the policy has changed.
+"""
 
 from __future__ import annotations
 
@@ -38,21 +43,27 @@ class Decision:
 
 
 class _Earlier:
-    """What people said before, recorded for one call: a replay may come to know of it later than the call."""
+    """Holds the step that records, for one call, whether people have already allowed all further calls.
+
+    The answer must be recorded because calls run concurrently: a replay may learn of that approval only after it has
+    reached this call.
+    """
 
     def __init__(self, by: tuple[str, ...]) -> None:
         self._by = by
 
     @step(name=EARLIER_CONSENT)
     async def find(self, tool: str, arguments: dict[str, Any]) -> tuple[str, ...]:
-        """Who allowed all further calls of the tool."""
+        """Return the people who allowed all further calls of the tool, or an empty tuple."""
+        # The arguments are unused here. They identify the step in the journal, where `agents/_verdicts.py` looks for
+        # them.
         return self._by
 
 
 _Scope = tuple[str, ApprovalConfig]
-"""A tool, and the people who decide about it: consent counts for no call about which others have to decide."""
+"""A tool and its approval settings. An approval for the rest of the run covers only calls with the same settings."""
 _allowed: WeakKeyDictionary[Context, dict[_Scope, tuple[str, ...]]] = WeakKeyDictionary()
-"""Who allowed all further calls in a run, as far as its code has heard of it."""
+"""For each pass, the people who have allowed all further calls of a tool, as far as the pass has seen."""
 
 
 async def consent(
@@ -82,7 +93,7 @@ async def consent(
 
 
 async def _apply(verdict: Verdict, ask_people: Callable[[Ask], Awaitable[Decision]]) -> Decision:
-    """Return the decision that follows from a verdict."""
+    """Return the decision that follows from a verdict, calling `ask_people` if its rule is `Ask`."""
     match verdict.rule:
         case Allow():
             return Decision(True, verdict.arguments)
@@ -90,6 +101,8 @@ async def _apply(verdict: Verdict, ask_people: Callable[[Ask], Awaitable[Decisio
             return Decision(False, verdict.arguments, reason)
         case Ask() as rule:
             decision = await ask_people(rule)
+            # The policy may still deny the call: an approver may have edited the arguments, or a deploy changed the
+            # policy.
             denial = verdict.denial_after_approval(decision.arguments) if decision.allowed else None
             verdict.record()
             return decision if denial is None else Decision(False, verdict.arguments, denial)
@@ -105,28 +118,33 @@ async def ask(
     edit: Mapping[str, Any] | None,
     is_lenient: Callable[[str, dict[str, Any]], bool] | None = None,
 ) -> Decision:
-    """What people say about a call.
+    """Request an approval for a tool call, wait for it, and return the decision.
+
+    No request is made if people have already allowed all further calls of the tool. If the arguments do not fit `edit`,
+    the call is denied without a request, unless `is_lenient` says otherwise.
 
     Args:
         ctx: the context of the workflow.
-        rule: who is asked.
+        rule: says who is asked, and with which question.
         tool: the name of the tool.
-        arguments: of the call.
-        edit: see `consent`.
-        is_lenient: given the question and its payload, whether to ask although the arguments do not fit `edit`.
+        arguments: the arguments of the call.
+        edit: the JSON Schema of the arguments if approvers may change them, or else None.
+        is_lenient: called with the question and its payload if the arguments do not fit `edit`. If it returns True,
+            people are asked anyway, and may change the arguments to any object.
     """
-    allowed, scope = _allowed.setdefault(ctx, {}), (tool, rule.config)
+    approvers_by_scope, scope = _allowed.setdefault(ctx, {}), (tool, rule.config)
     payload = payload_of(rule, tool, arguments)
     if rule.rest_of_run:
-        earlier = await ctx.step(_Earlier(allowed.get(scope, ())).find, tool, arguments)
-        if earlier:
-            return Decision(True, arguments, by=earlier)
+        earlier_approvers = await ctx.step(_Earlier(approvers_by_scope.get(scope, ())).find, tool, arguments)
+        if earlier_approvers:
+            return Decision(True, arguments, by=earlier_approvers)
     schema = _schema_of(payload, edit) if rule.rest_of_run or edit is not None else None
     message = rule.message or f"Allow {tool}?"
     try:
         try:
             approval = await ctx.wait_for_approval(message, payload=payload, edit=schema, config=rule.config)
         except InvalidValueError:
+            # The payload was rejected, normally because the arguments do not fit the schema.
             if is_lenient is None or not is_lenient(message, payload):
                 raise
             schema = _schema_of(payload, {"type": "object"})
@@ -134,23 +152,29 @@ async def ask(
     except InvalidValueError as error:
         problems = "; ".join(f"{path}: {problem}" for path, problem in error.problems)
         return Decision(False, arguments, f"The arguments are not valid: {problems}")
+    # Name only the people who voted for the outcome.
     by = tuple(response.by for response in approval.responses if response.approved is approval.approved)
     if not approval.approved:
         return Decision(False, arguments, _reason(approval), by)
-    approved = approval.value or payload
-    if approved.get("rest_of_run"):
-        allowed[scope] = by
-    return Decision(True, approved["arguments"], by=by)
+    approved_payload = approval.value or payload
+    if approved_payload.get("rest_of_run"):
+        approvers_by_scope[scope] = by
+    return Decision(True, approved_payload["arguments"], by=by)
 
 
 def _reason(approval: Approval) -> str:
+    """Return why an approval was not granted, in words for the agent."""
     if approval.outcome == "expired":
         return _EXPIRED
     return approval.reason or f"{approval.approved_by} {_REJECTED}"
 
 
 def _rejection_notice(decision: Decision) -> str:
-    """Tell a model about a call that is not allowed. A person's own words do not say that, so they get a preface."""
+    """Return the text that tells a model that its call was not allowed.
+
+    A reason that a person wrote, such as "too expensive", does not say that the call was rejected, so it gets a preface
+    that does. A reason from the policy or from `_reason`'s defaults is returned unchanged.
+    """
     is_by_person = decision.by and not decision.reason.endswith((_EXPIRED, _REJECTED))
     if not is_by_person:
         return decision.reason
@@ -158,10 +182,16 @@ def _rejection_notice(decision: Decision) -> str:
 
 
 def _schema_of(payload: dict[str, Any], edit: Mapping[str, Any] | None) -> dict[str, Any]:
-    """What approvers may change: the arguments if they have a schema, and whether all further calls are allowed."""
+    """Return the JSON Schema of a request's payload, which determines what approvers may change.
+
+    The arguments are editable if `edit` is given, and ``rest_of_run`` is if the payload has it. Everything else is
+    constant.
+    """
     fields: dict[str, Any] = {name: {"const": value} for name, value in payload.items()}
     definitions: Any = {}
     if edit is not None:
+        # The schema is nested in a larger one, so its references must be adjusted, and its definitions move to the
+        # root.
         edit = moved_to(edit, "/properties/arguments")
         fields["arguments"] = {name: value for name, value in edit.items() if name != "$defs"}
         definitions = edit.get("$defs", {})

@@ -1,4 +1,10 @@
-"""Which tools an agent may call: a rule for each tool, or a function that gives the rule for a call."""
+"""Policies, which say whether an agent may call a tool: `Allow`, `Ask` or `Deny`.
+
+A policy is a mapping from tool names or patterns to rules, or a function that returns the rule for a call. `rule_for`
+evaluates a policy. Doubtful cases resolve toward safety: a tool without a rule needs an approval, and no pattern other
+than ``*`` can allow a tool. A key is *unreadable* if it uses another system's syntax, such as ``Bash(rm:*)``;
+`agents/_policy_keys.py` guesses which tools such a key is meant for.
+"""
 
 from __future__ import annotations
 
@@ -38,9 +44,9 @@ class Ask(Rule):
     rest_of_run: bool = False
 
     def __post_init__(self) -> None:
-        given: object = self.config
-        if given is None or isinstance(given, dict):  # as `ctx.wait_for_approval` takes them
-            object.__setattr__(self, "config", ApprovalConfig._from_dict(given or {}, "Ask.config"))
+        config: object = self.config
+        if config is None or isinstance(config, dict):  # Accept None and dicts, as `ctx.wait_for_approval` does.
+            object.__setattr__(self, "config", ApprovalConfig._from_dict(config or {}, "Ask.config"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +64,8 @@ Policy: TypeAlias = Mapping[str, Rule] | Callable[[str, Mapping[str, Any]], Rule
 """Rules by tool name or by a pattern with ``*``; or a function of a tool's name and arguments."""
 _RuleByKey: TypeAlias = dict[str, Allow | Ask | Deny]
 _MISSING = Rule()
+"""A sentinel for a key that a policy lacks. None cannot serve, because a None in a policy must be reported as an
+error."""
 _UNREADABLE = (
     "the policy's key {!r} cannot be read, so a tool that it names needs an approval for every call; "
     "use only names and *, or a policy function"
@@ -65,13 +73,14 @@ _UNREADABLE = (
 
 
 def rule_for(policy: Policy, tool: str, arguments: Mapping[str, Any]) -> Allow | Ask | Deny:
-    """The rule for one call of a tool.
+    """Return the rule for one call of a tool.
 
-    In a mapping, an exact name wins. Without one, the strictest matching pattern does, ``*`` included, and without
-    that, the tool needs an approval. A restriction such as ``Bash(rm:*)`` makes all calls of its tool ask.
+    In a mapping, an exact name wins. Otherwise the strictest matching pattern wins, including ``*``. If nothing
+    matches, the tool needs an approval. An unreadable key such as ``Bash(rm:*)`` makes every call of its tool need at
+    least an approval.
 
     Raises:
-        InvalidOptionError: the policy gives something else than a rule.
+        InvalidOptionError: the policy yields something other than a rule.
     """
     if callable(policy):
         return _checked(policy(tool, arguments), tool)
@@ -79,24 +88,33 @@ def rule_for(policy: Policy, tool: str, arguments: Mapping[str, Any]) -> Allow |
 
 
 def _rule_in(policy: Mapping[str, Rule], tool: str, *aliases: str) -> Allow | Ask | Deny | None:
-    """The rule of a mapping for a tool, whose `aliases` patterns may match too. None if no key is about it."""
-    exact = policy.get(tool, _MISSING)
-    own_key, own = ("*", policy.get("*", _MISSING)) if exact is _MISSING else (tool, exact)
-    rule_by_key = {} if own is _MISSING else {own_key: _checked(own, tool)}
+    """Return the rule that a mapping has for a tool, or None if no key applies to the tool.
+
+    `aliases` are other names of the tool, which only patterns can match.
+    """
+    exact_rule = policy.get(tool, _MISSING)
+    base_key, base_rule = ("*", policy.get("*", _MISSING)) if exact_rule is _MISSING else (tool, exact_rule)
+    rule_by_key = {} if base_rule is _MISSING else {base_key: _checked(base_rule, tool)}
     matching, unreadable = _restrictions(policy, (tool, *aliases))
-    if exact is _MISSING:
+    if exact_rule is _MISSING:
         rule_by_key |= matching
-    if unreadable:  # they only tighten the rule that the tool has without them
+    # Unreadable keys can only tighten the rule that the tool would have without them, which by default is `Ask`.
+    if unreadable:
         rule_by_key = (rule_by_key or {"*": Ask()}) | unreadable
     return _strictest(rule_by_key, tool)
 
 
 def _restrictions(policy: Mapping[str, Rule], names: tuple[str, ...]) -> tuple[_RuleByKey, _RuleByKey]:
-    """The rules of the patterns that match a tool, and an `Ask` for each key about it that we cannot read."""
+    """Return the rules of the patterns that match any of a tool's names, and those of the unreadable keys for it.
+
+    Both results are by key. The rule of an unreadable key is always an `Ask`, even if the policy says `Deny`, because
+    the key may be meant for only some calls. Keys that cannot work as intended cause a warning.
+    """
     matching: _RuleByKey = {}
     unreadable: _RuleByKey = {}
     for text, rule in policy.items():
         key = read_key(text)
+        # The caller handles "*" and exact names.
         if text in ("*", *names) or key.is_name:
             continue
         if isinstance(rule, Allow):
@@ -112,7 +130,11 @@ def _restrictions(policy: Mapping[str, Rule], names: tuple[str, ...]) -> tuple[_
 
 
 def _strictest(rule_by_key: _RuleByKey, tool: str) -> Allow | Ask | Deny | None:
-    """Among equally strict rules, the most specific key wins, whatever the order of the mapping."""
+    """Return the strictest rule (`Deny`, then `Ask`, then `Allow`), or None if there are no rules.
+
+    Among equally strict rules, the most specific key wins, regardless of the mapping's order.
+    """
+    # The exact name comes first, then the patterns with the most literal characters.
     keys = sorted(rule_by_key, key=lambda key: (key != tool, -len(key.replace("*", "")), key))
     rules = [rule_by_key[key] for key in keys]
     denials = [rule for rule in rules if isinstance(rule, Deny)]
@@ -125,16 +147,22 @@ def _strictest(rule_by_key: _RuleByKey, tool: str) -> Allow | Ask | Deny | None:
 
 
 def _strictest_ask(ask_by_key: dict[str, Ask], tool: str) -> Ask:
+    """Return the `Ask` with the strictest approval settings, and warn if another has conflicting settings.
+
+    The result offers `rest_of_run` only if all the rules do.
+    """
     chosen = max(ask_by_key, key=lambda key: _strictness(ask_by_key[key].config))
     config, asks = ask_by_key[chosen].config, ask_by_key.values()
     for key, ask in ask_by_key.items():
-        if ask.config not in (config, ApprovalConfig()):  # no order tells which of two groups is the stricter
+        # Settings are not always comparable: neither of two groups of approvers is stricter than the other.
+        if ask.config not in (config, ApprovalConfig()):
             problem = f"the policy's keys {chosen!r} and {key!r} ask about {tool!r} in different ways"
             _warn(f"{problem}, and the first applies; give the tool one rule, under its exact name")
     return replace(ask_by_key[chosen], rest_of_run=all(ask.rest_of_run for ask in asks))
 
 
 def _strictness(config: ApprovalConfig) -> tuple[int, ...]:
+    """Return a sort key that is greater for stricter approval settings. Earlier items weigh more."""
     return (
         not config.auto_approve_on_timeout,
         config.required_approvals,
@@ -153,6 +181,7 @@ def _warn(text: str) -> None:
 
 
 def _checked(rule: object, tool: str) -> Allow | Ask | Deny:
+    """Return a value from a policy if it is a valid rule, or else raise `InvalidOptionError`."""
     if not isinstance(rule, Allow | Ask | Deny):
         raise InvalidOptionError("policy", f"must give Allow(), Ask(...) or Deny(...) for {tool!r}, not {rule!r:.60}")
     if isinstance(rule, Ask):
@@ -161,14 +190,15 @@ def _checked(rule: object, tool: str) -> Allow | Ask | Deny:
 
 
 def _check_config(config: object, tool: str) -> None:
-    # `Ask` itself must not raise: a program that never calls this tool works, and would then fail on import.
+    # This check is not in `Ask`'s constructor, because a program that never calls the tool works, and must not start to
+    # fail on import.
     if not isinstance(config, ApprovalConfig):
         problem = f"must be an ApprovalConfig for {tool!r}, not {config!r:.60}"
         raise InvalidOptionError("Ask.config", f"{problem}; pass a question as Ask(message=...)")
 
 
 class _Name(str):
-    """The name of a tool, which notices whether it is found equal to something."""
+    """A tool name that sets its attribute `is_named` when a comparison finds it equal to another string."""
 
     __slots__ = ("is_named",)
     __hash__ = str.__hash__
@@ -184,7 +214,13 @@ class _Name(str):
 
 
 def names(policy: Policy, tool: str, arguments: Mapping[str, Any]) -> bool:
-    """Whether the rule for a call is one for its tool by name. A function names a tool by comparing its name."""
+    """Return whether a policy refers to a tool by its exact name, rather than by a pattern or a default.
+
+    This matters for tools that require an approval by themselves: only a rule that names such a tool can lift the
+    requirement. A policy function is called with a `_Name`, and counts as naming the tool if it makes an equal
+    comparison, as in ``tool == "pay"`` or ``tool in {"pay"}``. Other tests, such as ``tool.startswith("pay")``, are not
+    detected, so the tool keeps its own requirement.
+    """
     if not callable(policy):
         return tool in policy
     name = _Name(tool)
