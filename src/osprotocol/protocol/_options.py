@@ -30,6 +30,10 @@ class Options:
 
     Pydantic checks the fields by their types and ``metadata``, those that are written by hand and those that come over
     the wire. It is first imported when options are made: importing their classes costs next to nothing.
+
+    A subclass has two docstrings. That of the class describes the stored fields; pydantic copies it into JSON Schemas,
+    which the HTTP API publishes and which are part of digests. That of `__init__` is what an editor shows for a call,
+    so it has the arguments and the Python example.
     """
 
     __pydantic_config__: ClassVar[dict[str, Any]] = {

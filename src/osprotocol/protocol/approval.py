@@ -50,7 +50,7 @@ class ApprovalConfig(Options):
     remind_ms: int | None = field(default=None, metadata=DURATION)
     escalate_ms: int | None = field(default=None, metadata=DURATION)
     escalate_to: tuple[str, ...] = ()
-    # The own order of the fields that were given as sets, which earlier releases recorded.
+    # Old releases only: they recorded a set of names in its iteration order, which this keeps for each such field.
     _order_by_set: ClassVar[dict[str, tuple[str, ...]]] = {}
 
     @_compat.also_accepts(_compat.positional_options)
@@ -69,6 +69,38 @@ class ApprovalConfig(Options):
         escalate_ms: int | timedelta | None = None,
         escalate_to: Sequence[str] = (),
     ) -> None:
+        """Choose who decides an approval, how many people must agree, and until when.
+
+        Pass the result as ``config=`` to `Context.wait_for_approval`.
+
+        Example:
+            ```python
+            config = ApprovalConfig(approvers=["ann", "bob"], timeout_ms=timedelta(days=2))
+            approval = await ctx.wait_for_approval("Refund 120 EUR?", config=config)
+            print(approval.approved_by)  # ann
+            ```
+
+        Args:
+            timeout_ms: milliseconds, or a timedelta, until the request expires. Default: never.
+            auto_approve_on_timeout: whether an expired request counts as approved. Its `outcome` is still ``expired``.
+                Default: False.
+            approvers: names of the people who may vote, or of groups: ``@finance`` is the group ``finance``. Default:
+                everyone who may answer requests.
+            required_approvals: how many people must approve. Default: 1.
+            reject_threshold: how many people must reject. Default: 1.
+            channels: where else votes count: ``mcp`` (in MCP clients, such as Claude Code) or ``a2a`` (from other
+                agents). There, a program can vote without asking a person. By default, people vote in the console, in a
+                terminal, in Python or through the HTTP API.
+            four_eyes: True excludes the people who started, retried or forked the run, and makes a changed payload need
+                the approval of a second person. Default: False.
+            not_by: names of additional people who may not vote, such as `people` of an earlier approval. None among the
+                names is ignored.
+            remind_ms: milliseconds, or a timedelta, after which people who have not voted get another notification.
+                This repeats until the request closes. Default: never.
+            escalate_ms: milliseconds, or a timedelta, after which the people in `escalate_to` may vote as well.
+                Default: never.
+            escalate_to: names of the people or groups to escalate to.
+        """
         lists: dict[str, Any] = {"approvers": approvers, "channels": channels, "not_by": not_by}
         lists["escalate_to"], order_by_set = escalate_to, {}
         for name, value in lists.items():

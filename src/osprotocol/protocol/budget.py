@@ -13,8 +13,8 @@ if TYPE_CHECKING:
     from decimal import Decimal
 
 PARTS: Final = 1_000_000_000
-"""Parts of a US dollar in which money is counted: whole numbers, which add up exactly. One token of the cheapest models
-costs a few of them."""
+"""The units in one US dollar. Money is counted in whole units, which add up exactly. One token of the cheapest models
+costs a few units."""
 
 
 @dataclass(frozen=True, init=False)
@@ -34,6 +34,26 @@ class Budget(Options):
     tokens: int | None = None
 
     def __init__(self, usd: float | Decimal | None = None, tokens: int | None = None) -> None:
+        """Choose what a run and its child runs may spend. Pass the result as ``budget=``.
+
+        When the budget is spent, the run asks a person before its next step. Pass `usd`, `tokens` or both.
+
+        Example:
+            ```python
+            @task(budget=Budget(usd=5, tokens=100_000))
+            def summarize(text: str) -> str:
+                current_step().spend(usd=0.12, tokens=4_200)
+                return text[:5]
+
+            execution = await summarize.start("Tokyo is the capital of Japan.")
+            await execution.wait()
+            print(execution.snapshot.spending.usd)  # 0.12
+            ```
+
+        Args:
+            usd: the budget in US dollars. Default: no limit on money.
+            tokens: the budget in language model tokens. Default: no limit on tokens.
+        """
         super().__init__(
             usd=None if usd is None else parts_of(usd, "Budget.usd") / PARTS,
             tokens=None if tokens is None else count_of(tokens, "Budget.tokens"),
@@ -49,13 +69,14 @@ class Budget(Options):
 
 
 def parts_of(usd: Any, option: str) -> int:
-    """An amount of US dollars in `PARTS` of one.
+    """Validate an amount of US dollars, and return it in units of 1 / `PARTS` dollars.
 
     Raises:
         InvalidOptionError: it is not a number, negative, or over SPENT_USD.
     """
     from decimal import Decimal  # here, because it takes a while to import
 
+    # Only NaN differs from itself.
     is_number = isinstance(usd, int | float | Decimal) and not isinstance(usd, bool) and usd == usd
     if not is_number or usd < 0:
         raise InvalidOptionError(option, f"must be a number of US dollars, at least 0, not {usd!r:.60}")
@@ -66,7 +87,7 @@ def parts_of(usd: Any, option: str) -> int:
 
 
 def count_of(tokens: Any, option: str) -> int:
-    """A checked number of tokens.
+    """Validate a number of tokens, and return it.
 
     Raises:
         InvalidOptionError: it is not a whole number, negative, or over SPENT_TOKENS.
@@ -79,13 +100,13 @@ def count_of(tokens: Any, option: str) -> int:
 
 
 def dollars(usd: float) -> str:
-    """An amount for people: ``$1,204.50``, or ``$0.0004`` where cents say too little."""
+    """Format an amount for people: ``$1,204.50``, or ``$0.0004`` where cents are too coarse."""
     whole, _, cents = f"{usd:,.4f}".partition(".")
     return f"${whole}.{cents.rstrip('0').ljust(2, '0')}"
 
 
 def spent_text(usd: float, tokens: int, budget_usd: float | None, budget_tokens: int | None) -> str:
-    """What was spent, of what may be, for people: ``$5.02 of $5.00, 1,200 tokens``."""
+    """Format the amounts spent and their budgets for people: ``$5.02 of $5.00, 1,200 tokens``."""
     parts = []
     if usd or budget_usd is not None:
         parts.append(dollars(usd) + ("" if budget_usd is None else f" of {dollars(budget_usd)}"))

@@ -40,7 +40,7 @@ class Cancel(Options):
     graceful_timeout_ms: int = field(default=_DEFAULT_TIMEOUT_MS, metadata=DURATION)
     before_cancel: Callable[[], Any] | None = field(default=None, metadata=FUNCTION)
     after_cancel: Callable[..., Any] | None = field(default=None, metadata=FUNCTION)
-    # No field, so that equality, and the JSON and digest of a `Cancel` among a run's values, are those of the releases.
+    # Not a field, so that a `Cancel` among a run's values compares, serializes and digests as in earlier releases.
     has_own_timeout: InitVar[bool] = False
 
     @_compat.also_accepts(_compat.positional_options)
@@ -54,6 +54,28 @@ class Cancel(Options):
         after_cancel: Callable[[str | None], Any] | Callable[[], Any] | None = None,
         has_own_timeout: bool = False,
     ) -> None:
+        """Choose what happens when a run is cancelled. Pass the result as ``cancel=``.
+
+        Example:
+            ```python
+            cancel = Cancel("withdrawn by the author", graceful_timeout_ms=timedelta(minutes=1))
+            execution = await publish.with_options(cancel=cancel).start("Tokyo")
+            await execution.cancel()
+            await execution.wait()
+            print(execution.snapshot.cancel_reason)  # withdrawn by the author
+            ```
+
+        Args:
+            reason: the reason to record if `Execution.cancel` gets none.
+            graceful: whether cleanup code, which may use steps, runs before the run ends. Default: True.
+            graceful_timeout_ms: milliseconds, or a timedelta, that the cleanup code may take. Default: ten seconds, not
+                counting the retry delays of its steps, up to an hour in all.
+            before_cancel: called without arguments before the cancellation. If it returns False, the run continues. Not
+                stored.
+            after_cancel: called when the run is cancelled, with the reason if it takes an argument. Not stored.
+            has_own_timeout: True treats the default `graceful_timeout_ms` as if you had passed it, so that retry delays
+                count. You do not need it if you pass `graceful_timeout_ms`.
+        """
         super().__init__(
             reason=reason,
             graceful=graceful,

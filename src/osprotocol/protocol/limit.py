@@ -58,6 +58,35 @@ class Limit(Options):
         when_full: WhenFull = "wait",
         per_ms: int | timedelta = 0,
     ) -> None:
+        """Limit how many runs may be unfinished at once, how many may start within a period, or both.
+
+        Pass the result as ``limit=``. Runs over the limit are queued, oldest first. A run holds its slot until it ends,
+        even while it waits for people. On a step, the limit counts tries instead of runs, across all workers.
+
+        Example:
+            ```python
+            # At most 2 runs at once and 60 starts a minute, for each customer.
+            @task(limit=Limit(2, starts=60, per=60, key=lambda customer: customer))
+            def export(customer: str) -> str:
+                return f"{customer}.csv"
+
+            execution = await export.start("acme")
+            print(await execution.result)  # acme.csv
+            ```
+
+        Args:
+            runs: the concurrency limit: how many runs may hold a slot at the same time. Default: any number.
+            starts: the rate limit: how many runs may start within the period `per`. Default: any number.
+            per: the period of `starts`: seconds, or a timedelta.
+            key: runs with different keys have separate limits. A string, or a function that gets the arguments of the
+                run or step and returns a string. Functions are not stored. Default: one limit for all.
+            name: runs with the same name share the limit, even across workflows. Runs and steps cannot share a name.
+                Default: the name of the workflow or step.
+            when_full: what a new run does when the limit is reached. ``wait`` (the default) queues it; ``join`` returns
+                a running or waiting run of the same workflow instead; ``replace`` cancels the waiting runs; ``cancel``
+                cancels the oldest run. Steps, child runs, retries and delayed runs always wait.
+            per_ms: the period in milliseconds, or as a timedelta, instead of `per`.
+        """
         super().__init__(
             runs=runs,
             starts=starts,
@@ -77,10 +106,10 @@ class Limit(Options):
             )
 
     def _with_name(self, name: str) -> Limit:
-        """The same limit with another name."""
+        """Return a copy of the limit with another name."""
         key = self.key_of or self.key
         return Limit(self.runs, self.starts, key=key, name=name, when_full=self.when_full, per_ms=self.per_ms)
 
     def _with_key(self, key: str | None) -> Limit:
-        """The same limit with another key."""
+        """Return a copy of the limit with a fixed key, in place of its key or key function."""
         return Limit(self.runs, self.starts, key=key, name=self.name, when_full=self.when_full, per_ms=self.per_ms)

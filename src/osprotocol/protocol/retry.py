@@ -25,14 +25,28 @@ class RetryLater(Exception):
 
     The delay replaces the one from `Retry`. It counts as one of the retries.
 
+    Example:
+        ```python
+        @task(retry=3)
+        def fetch_rates() -> str:
+            if current_step().attempt == 1:
+                raise RetryLater(30)  # the service has asked for a pause of 30 seconds
+            return "EUR 1.08"
+
+        execution = await fetch_rates.start()
+        print(await execution.result)  # EUR 1.08
+        ```
+
     Args:
-        after: seconds, or a timedelta.
-        pause_limit: also let no other try begin for that time that shares the step's limit and key, in any worker. It
-            applies even if no retries are left. Without a limit on the step, it is an error.
+        after: the delay: seconds, or a timedelta.
+        pause_limit: during the delay, also hold back every other try that shares the step's limit and key, in any
+            worker. This applies even if no retries are left. Without a limit on the step, it is an error. Default:
+            False.
     """
 
     pause_limit = False
-    _is_last = True  # for one that an earlier release has recorded
+    _is_last = True
+    """Whether no retries are left. Only an instance that an earlier release has recorded uses this default."""
 
     def __init__(self, after: float | timedelta, *, pause_limit: bool = False) -> None:
         super().__init__(after)
@@ -86,6 +100,34 @@ class Retry(Options):
         should_retry: Callable[[Exception], Any] | None = None,
         on_retry: Callable[[Exception, int], Any] | None = None,
     ) -> None:
+        """Choose how a failed step or run is retried. Pass the result as ``retry=``.
+
+        Example:
+            ```python
+            patient = Retry(5, delay_ms=2_000, should_retry=lambda error: isinstance(error, ConnectionError))
+
+            @task(retry=patient)
+            def fetch_rates() -> str:
+                if current_step().attempt < 3:
+                    raise ConnectionError("the bank is offline")
+                return "EUR 1.08"
+
+            execution = await fetch_rates.start()
+            print(await execution.result)  # EUR 1.08
+            ```
+
+        Args:
+            attempts: the number of retries after the first attempt. Default: 3, which means up to 4 attempts.
+            delay_ms: milliseconds, or a timedelta, before the first retry. Default: one second.
+            backoff: how the delay grows. Before retry n, it is ``delay_ms`` for ``none``, ``n * delay_ms`` for
+                ``linear``, and ``delay_ms * 2 ** (n - 1)`` for ``exponential`` (the default).
+            max_delay_ms: milliseconds, or a timedelta: the longest delay, before jitter. None means no limit. Default:
+                one minute, or `delay_ms` if that is longer. You get a warning if this default cuts short a `backoff`
+                that you pass.
+            jitter: adds a random part to each delay, from 0 up to this fraction of the delay. Default: 0.2.
+            should_retry: called with the exception. If it returns False, there is no retry. May be async. Not stored.
+            on_retry: called with the exception and the number of the retry, before the delay. May be async. Not stored.
+        """
         given: dict[str, Any] = {"backoff": backoff, "max_delay_ms": max_delay_ms, "jitter": jitter}
         given = {name: value for name, value in given.items() if value is not _DEFAULTS[name]}
         if "max_delay_ms" in given:
@@ -106,12 +148,13 @@ class Retry(Options):
             )
 
     def _reached_cap_s(self) -> float | None:
-        """`max_delay_ms` in seconds, if it cuts a delay short."""
+        """Return `max_delay_ms` in seconds if it cuts the last delay short, and otherwise None."""
         growth = {"none": 1, "linear": self.attempts, "exponential": 2 ** min(self.attempts - 1, 62)}[self.backoff]
         cap_ms = self.max_delay_ms
         return cap_ms / 1_000 if cap_ms is not None and self.delay_ms * growth > cap_ms else None
 
     def __post_init__(self) -> None:
+        # The default cap must not shorten the first delay.
         if self.max_delay_ms == _MAX_DELAY_MS < self.delay_ms:
             object.__setattr__(self, "max_delay_ms", self.delay_ms)
 

@@ -1,4 +1,4 @@
-"""Run: the six statuses, and the options."""
+"""The six statuses of a run, and `RunOptions`: what a start or a decorator can choose for a run."""
 
 from __future__ import annotations
 
@@ -172,6 +172,42 @@ class RunOptions(Options, Generic[_R_contra]):
         queue: str | None = None,
         expires: datetime | timedelta | None = None,
     ) -> None:
+        """Collect the options of a run, for `Workflow.with_options` or ``@workflow(options=...)``.
+
+        Everything except functions is stored with the run. Callbacks in `Workflow.with_options` work only while the
+        process that started the run is running. Callbacks in the decorator also work after a restart.
+
+        Example:
+            ```python
+            options = RunOptions(retry=Retry(3), timeout=Timeout(ms=60_000), labels={"customer": "acme"})
+            execution = await checkout.with_options(options).start(7)
+            print(execution.snapshot.labels)  # {'customer': 'acme'}
+            ```
+
+        Args:
+            timeout: the time limit of each attempt: a `Timeout`, or its arguments as a dict.
+            retry: how a failed run is retried: a `Retry`, or its arguments as a dict.
+            cancel: what happens when the run is cancelled: a `Cancel`, or its arguments as a dict.
+            on_complete: called with the result when the run has completed.
+            on_failed: called with the error when the run has failed.
+            on_status_change: called with each new `RunStatus`.
+            labels: names and values to find the run by, as in ``client.runs(label=...)``.
+            idempotency_key: starting again with the same key and arguments returns the same run; with different
+                arguments, it raises `IdempotencyConflictError`.
+            start_at: when the run starts: a datetime with a time zone, or a timedelta from now. Default: at once.
+            limit: a `Limit` on concurrent runs, on their rate, or on both.
+            head_start_ms: milliseconds, or a timedelta. The run is queued as if it had waited that much longer. A
+                negative value lets other runs pass. Default: 0.
+            budget: a `Budget`: what the run may spend before it asks a person.
+            connection: a psycopg, SQLAlchemy or Django connection to the PostgreSQL database of the runs. The run is
+                created in the connection's current transaction, and exists once you commit.
+            by: who starts the run: a name, or several. ``four_eyes`` excludes them. Default: the operating-system user.
+                On a server, they count in addition to the signed-in person.
+            inherited_labels: the names of those `labels` that child runs and started runs inherit. `on_start` sets it.
+            queue: only workers of this queue execute the run. Default: the queue of its workflow.
+            expires: the run is cancelled unless it has begun by then: a datetime with a time zone, or a timedelta from
+                now. Default: never.
+        """
         super().__init__(
             timeout=Timeout._from_dict(timeout, "RunOptions.timeout") if isinstance(timeout, dict) else timeout,
             retry=Retry._from_dict(retry, "RunOptions.retry") if isinstance(retry, dict) else retry,
@@ -231,7 +267,7 @@ class RunOptions(Options, Generic[_R_contra]):
         return self.cancel is not None and self.cancel._has_own_ten_seconds
 
     def _with_default_cleanup_timeout(self) -> RunOptions[_R_contra]:
-        """Return options that have their own ten seconds as those releases can read them."""
+        """Return a copy without ``cancel.hasOwnTimeout``, so that releases up to 0.5.0 can read it."""
         assert self.cancel is not None
         cancel = replace(self.cancel, graceful_timeout_ms=Cancel.graceful_timeout_ms, has_own_timeout=False)
         return replace(self, cancel=cancel)
@@ -287,10 +323,10 @@ class RunOptionsDict(TypedDict, Generic[_R], total=False):
 
 
 def refuse_connection(options: RunOptions | None) -> None:
-    """Refuse a connection where it is not one run that its owner starts.
+    """Reject the option `connection` where it cannot apply, such as in a decorator.
 
     Raises:
-        InvalidOptionError: there is one in the options.
+        InvalidOptionError: the options have a connection.
     """
     if options is not None and options.connection is not None:
         raise InvalidOptionError(
@@ -320,7 +356,7 @@ def _problem_of_labels(labels: Mapping[str, str]) -> str | None:
 
 @cache
 def no_options() -> RunOptions:
-    """The options of a run that was given none."""
+    """Return the shared options of a run that was given none."""
     return RunOptions()
 
 
