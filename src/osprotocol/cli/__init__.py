@@ -1,4 +1,9 @@
-"""The terminal: the command `osp`."""
+"""The entry point of the terminal command `osp`.
+
+`main` prepares the exit of the process, and then calls `invoke` in `app.py`, which executes the command line. The
+commands themselves are in `commands/`. This module imports very little, so that Ctrl-C during the slow imports ends
+`osp` without a traceback.
+"""
 
 from __future__ import annotations
 
@@ -12,19 +17,26 @@ from osprotocol.cli._collector import collector_paused, skip_last_collections
 
 _INTERRUPTED = 130
 _ONLY_PRINTING: tuple[list[str], ...] = ([], ["--help"], ["-h"], ["--version"])
+"""The command lines that only print the help or the version, and can therefore take a shortcut at exit."""
 
 
 def main(arguments: Sequence[str] | None = None) -> NoReturn:
     """Run `osp` with these arguments, by default the process's own, and exit with its code."""
-    if arguments is None:  # else this process is another program's, such as a test's
+    if arguments is None:  # With explicit arguments, the process belongs to another program, such as a test.
         own_process(sys.argv[1:])
     _exit_with(arguments)
 
 
 def own_process(arguments: Sequence[str]) -> NoReturn:
-    """Run `osp` as the program of this process, which it ends."""
+    """Run `osp` as the main program of this process, and exit with the command's code.
+
+    This sets `process_exit.is_ours`, which allows the rest of the library to change process-wide settings and to end
+    the process by force. `manage.py osp` calls this function too.
+    """
     process_exit.is_ours = True
-    atexit.register(process_exit.finish)  # before any target is imported, so that it is called last
+    # `atexit` calls its functions in reverse order. This one is registered before any user code is imported, so it runs
+    # after the user's exit handlers.
+    atexit.register(process_exit.finish)
     if list(arguments) in _ONLY_PRINTING:
         atexit.register(skip_last_collections)
     _exit_with(arguments)
@@ -37,6 +49,6 @@ def _exit_with(arguments: Sequence[str]) -> NoReturn:
 
         code = invoke(list(arguments))
     except KeyboardInterrupt:
-        code = _INTERRUPTED  # Ctrl-C while it still imports: there is nothing to tidy or to tell
+        code = _INTERRUPTED  # Ctrl-C came during the imports, so there is nothing to clean up or report.
     process_exit.code = code
     raise SystemExit(code)

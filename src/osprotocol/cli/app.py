@@ -1,4 +1,9 @@
-"""All commands together, and what becomes of their errors: one line, one exit code, never a traceback."""
+"""Executes one command line of `osp`, and turns any error into one line of output and an exit code.
+
+`invoke` is the entry point. It applies ``--env-file``, sets up Django if there is a project, imports the module of the
+named command, and lets Typer parse and run the command. Commands are imported on demand to keep the startup fast;
+`overview.py` lists the modules of each. Users see a traceback only with ``OSP_TRACEBACK=1``.
+"""
 
 from __future__ import annotations
 
@@ -27,33 +32,42 @@ from osprotocol.errors import OSProtocolError
 
 _HIDDEN = "[a URL with a password]"
 _MODULES_BY_COMMAND = {name: modules for group in COMMANDS_BY_HEADING.values() for name, modules in group.items()}
-"""Importing a module registers its commands, and takes time."""
+"""The modules of `cli.commands` whose import registers each command, in the order of ``osp --help``."""
 _SHARED_WITH_VALUE = ("--db", "--url", "--env-file")
+"""The options that every command accepts and that take a value. `registry.py` defines them."""
 
 
 def load(name: str | None = None) -> Typer:
-    """The application with at least that command; with all of them if there is none of that name."""
+    """Return the Typer application with at least the command `name` registered.
+
+    If `name` is None or not a known command, all commands are imported, as the help needs them.
+    """
     order = list(_MODULES_BY_COMMAND)
-    for one in [name] if name in _MODULES_BY_COMMAND else order:
-        for module in _MODULES_BY_COMMAND[one]:
+    for command_name in [name] if name in _MODULES_BY_COMMAND else order:
+        for module in _MODULES_BY_COMMAND[command_name]:
             import_module(f"osprotocol.cli.commands.{module}")
-    registry.app.registered_commands.sort(key=lambda one: order.index(one.name or ""))
-    registry.app.registered_groups.sort(key=lambda one: order.index(one.name or ""))
+    # Commands register in the order of their imports, which varies. Restore the order of the help.
+    registry.app.registered_commands.sort(key=lambda command: order.index(command.name or ""))
+    registry.app.registered_groups.sort(key=lambda group: order.index(group.name or ""))
     return registry.app
 
 
 def __getattr__(name: str) -> Typer:
-    """``app`` is the application with all commands."""
+    """Provide the module attribute ``app``, the application with all commands, which are imported on first access."""
     if name != "app":
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     return load()
 
 
 def command_in(arguments: list[str]) -> str | None:
-    """The first argument after the options that every command has."""
+    """Return the name of the command, which is the first argument after the shared options; None if there is none.
+
+    For ``--db runs.db --json list --all`` that is ``list``. The word is not validated, so it can also be ``--help``.
+    """
     words = iter(arguments)
     for word in words:
         if word in _SHARED_WITH_VALUE:
+            # Skip the option's value.
             next(words, None)
         elif word != "--json" and word.partition("=")[0] not in _SHARED_WITH_VALUE:
             return word
@@ -69,18 +83,22 @@ def env_files_of(arguments: list[str]) -> list[str]:
 
 
 def invoke(arguments: list[str]) -> int:
-    """Run one command line; gives its exit code."""
+    """Execute one command line, given without the program's name, and return its exit code."""
     _fill_closed_streams()
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, TextIOWrapper):
+            # Escape the characters that the stream's encoding lacks, instead of raising an error.
             stream.reconfigure(errors="backslashreplace")
+    # The format of errors must be known even if Typer cannot parse the command line.
     as_json = "--json" in arguments
     for argument in arguments:
+        # Python decodes the invalid bytes of an argument as lone surrogates.
         if not argument.isascii() and any("\ud800" <= character <= "\udfff" for character in argument):
             shown = _HIDDEN if may_have_password(argument) else clean(argument)
             _tell("usage", f"argument {shown!r} is not valid UTF-8", as_json)
             return ExitCode.USAGE
-    with ExitStack() as environment:  # the variables also apply to how an error is reported
+    # The variables from --env-file stay set until an error has been reported, because they also affect the report.
+    with ExitStack() as environment:
         return _execute_and_report(arguments, environment, as_json)
 
 
@@ -90,9 +108,12 @@ def _execute(arguments: list[str]) -> int:
     if process_exit.is_ours:
         django_project.set_up(name)
     django_project.import_deferred(name)
-    # Another program's process may run further commands, and keep what Typer has built.
+    # Inside another program, such as a test, load all commands: that program may keep what Typer has built and run
+    # other commands with it.
     with collector_paused():
         application = load(name if process_exit.is_ours else None)
+    # With `standalone_mode=False`, Typer returns the command's result and raises its errors, instead of printing them
+    # and exiting.
     code = application(args=arguments, prog_name="osp", standalone_mode=False)
     if sys.stdout is not None:
         sys.stdout.flush()
@@ -100,11 +121,15 @@ def _execute(arguments: list[str]) -> int:
 
 
 def _execute_and_report(arguments: list[str], environment: ExitStack, as_json: bool) -> int:
-    """Execute a command line with its environment files, and turn an error into one line and an exit code."""
+    """Execute a command line with its environment files, and turn an error into one line and an exit code.
+
+    The variables of the files stay set until the caller closes `environment`.
+    """
     try:
         environment.enter_context(variables_from(env_files_of(arguments)))
         return _execute(arguments)
     except TyperException as error:
+        # Typer raises this for `osp` or a group without a command. The message is the whole help text.
         if type(error).__name__ == "NoArgsIsHelpError":
             say(error.format_message())
         else:
@@ -117,7 +142,7 @@ def _execute_and_report(arguments: list[str], environment: ExitStack, as_json: b
     except (KeyboardInterrupt, Abort, EOFError):
         return ExitCode.INTERRUPTED
     except (BrokenPipeError, PipeClosedError):
-        # Python would complain once more while flushing at exit.
+        # Redirect standard output to /dev/null, or Python would report the broken pipe again when it flushes at exit.
         with suppress(OSError, ValueError):
             os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return ExitCode.PIPE_CLOSED
@@ -136,39 +161,53 @@ def _execute_and_report(arguments: list[str], environment: ExitStack, as_json: b
 
 
 def _fill_closed_streams() -> None:
-    """Put /dev/null where a standard stream is closed, so that no file or lock of ours gets its number."""
+    """Open /dev/null in place of each closed standard stream.
+
+    Otherwise the next file or lock that `osp` opens would get that descriptor, and output could be written into it.
+    """
     for descriptor in range(3):
         try:
             os.fstat(descriptor)
         except OSError:
-            os.open(os.devnull, os.O_RDWR)  # the lowest free number, which is this one
+            os.open(os.devnull, os.O_RDWR)  # This takes the lowest free descriptor, which is `descriptor`.
 
 
 def _up_to_passwords(message: str, arguments: list[str]) -> str:
-    """End an error of Typer where it begins to repeat an argument with a password, which it escapes in its own way."""
-    for word in filter(may_have_password, arguments):
-        start = re.search(r"\w+", word.partition("=")[2] if word.startswith("--") else word)
-        if start is not None and (found := re.search(rf"\b{start[0]}\b", message)):
-            message = message[: found.start()].rstrip("('\" ") + f" {_HIDDEN}"
+    """Cut off a Typer error message where it begins to quote an argument that may contain a password.
+
+    Typer escapes arguments in its own way, so searching for the whole argument could miss it. The cut is made at the
+    argument's first word instead, such as ``postgresql`` in ``--db=postgresql://ann:secret@host``. If that word also
+    occurs earlier in the message, the message only gets shorter than necessary.
+    """
+    for argument in filter(may_have_password, arguments):
+        first_word = re.search(r"\w+", argument.partition("=")[2] if argument.startswith("--") else argument)
+        if first_word is not None and (occurrence := re.search(rf"\b{first_word[0]}\b", message)):
+            message = message[: occurrence.start()].rstrip("('\" ") + f" {_HIDDEN}"
     return message
 
 
 def _without_passwords(message: str, arguments: list[str]) -> str:
-    """Hide a URL with a password in an error that repeats it, because it stood where no URL belongs."""
-    for word in arguments:
-        url = word.partition("=")[2] if word.startswith("--") else word
+    """Replace each URL argument that may contain a password with a placeholder, wherever the message quotes it.
+
+    An error can quote such a URL if the user passed it where something else, such as a file name, was expected.
+    """
+    for argument in arguments:
+        url = argument.partition("=")[2] if argument.startswith("--") else argument
         if ":/" in url and may_have_password(url):
+            # The message may have the URL escaped by `repr`, or normalized by `Path`, which turns "//" into "/".
             for spelling in (repr(url)[1:-1], url, repr(str(Path(url)))[1:-1], str(Path(url))):
                 message = message.replace(spelling, _HIDDEN)
     return message
 
 
 def _facts(error: OSProtocolError | CommandError) -> dict[str, Any]:
-    facts = {"runId": getattr(error, "run_id", None), "requestId": getattr(error, "request_id", None)}
+    """Return the extra fields of an error for ``--json``: its run, request and validation problems, if it has any."""
+    ids = {"runId": getattr(error, "run_id", None), "requestId": getattr(error, "request_id", None)}
     problems = [{"path": path, "message": message} for path, message in getattr(error, "problems", ())]
-    return {name: value for name, value in {**facts, "problems": problems}.items() if value}
+    return {name: value for name, value in {**ids, "problems": problems}.items() if value}
 
 
-def _tell(code: str, message: str, as_json: bool, facts: dict[str, Any] | None = None) -> None:
+def _tell(code: str, message: str, as_json: bool, details: dict[str, Any] | None = None) -> None:
+    """Print an error as one line on standard error, as text or as a JSON object. Only JSON has `code` and `details`."""
     line = " ".join(message.split())
-    say(to_json({"code": code, "message": line, **(facts or {})}) if as_json else f"osp: {line}", logging.ERROR)
+    say(to_json({"code": code, "message": line, **(details or {})}) if as_json else f"osp: {line}", logging.ERROR)

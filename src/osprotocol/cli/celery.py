@@ -1,4 +1,9 @@
-"""The option ``--celery`` of `osp worker`."""
+"""Implements ``osp worker --celery``, which also executes the tasks of a Celery application.
+
+The bridge (`celery/_bridge.py`) starts Celery's own worker as a child process, and defines a task of this library for
+each Celery task. `commands/workers.py` calls `start_bridge` before it connects, since the bridge determines the
+worker's queues and threads, and `attach_bridge` once the worker has started.
+"""
 
 from __future__ import annotations
 
@@ -32,50 +37,81 @@ CeleryApp = Annotated[
     ),
 ]
 CELERY_GRACE = "365d"
-"""Celery waits for its tasks without a limit."""
+"""The default of ``--grace`` with ``--celery``. It is a year because Celery waits for its tasks without a limit."""
 
 
 async def start_bridge(
-    session: Session, name: str, targets: list[str], queues: list[str] | None, size: int | None, recycle: int | None
+    session: Session,
+    app_name: str,
+    targets: list[str],
+    queues: list[str] | None,
+    pool_size: int | None,
+    recycle: int | None,
 ) -> tuple[Bridge, Served]:
-    """Import a Celery application and the targets, and start Celery's worker."""
+    """Import a Celery application and the targets, and start Celery's worker.
+
+    Args:
+        session: provides the database, to which Celery tasks send further tasks.
+        app_name: the value of ``--celery``, such as ``shop.celery:app``.
+        targets: the modules or files with workflows that the worker executes as well.
+        queues: the values of ``--queue``; None leaves the choice to Celery's settings.
+        pool_size: the size of Celery's pool; None leaves it to Celery's settings.
+        recycle: the number of tasks after which a pool process is replaced; None leaves it to Celery's settings.
+
+    Returns:
+        The bridge, and the queues and workflows that the worker must serve.
+    """
     sys.path.insert(0, str(Path.cwd()))
     loop = asyncio.get_running_loop()
-    asyncio._set_running_loop(None)  # Celery sets Django up, which rejects the ORM on an event loop
+    # Hide the running event loop during the import: Celery sets Django up, and Django rejects ORM calls on an event
+    # loop.
+    asyncio._set_running_loop(None)
     try:
-        with importing(name):
+        with importing(app_name):
             from osprotocol.celery._bridge import Bridge, load_app
 
-            app = load_app(name)
+            app = load_app(app_name)
     finally:
         asyncio._set_running_loop(loop)
     load_workflows(targets)
     if named_workflows(targets):
         raise CommandError("with --celery, a TARGET is a whole module or file; choose among workflows with --queue")
-    native = known_queues()
+    # These are the queues of ordinary workflows. Read them before `prepare` defines the Celery tasks.
+    native_queues = known_queues()
     show_warnings()
-    options = {"concurrency": size, "max-tasks-per-child": recycle, "queues": ",".join(queues or ()) or None}
-    bridge = Bridge(app, name, target_of(session.address, None).url, dict(options))
+    options = {"concurrency": pool_size, "max-tasks-per-child": recycle, "queues": ",".join(queues or ()) or None}
+    bridge = Bridge(app, app_name, target_of(session.address, None).url, dict(options))
     await bridge.prepare()
-    served = {*bridge.queues, *(() if queues else native & {DEFAULT_QUEUE})}
-    names = sorted(one.name for one in known_workflows().values() if one.queue in served)
-    return bridge, Served(sorted(served), names, [] if queues else sorted(native - served))
+    # Without --queue, the worker also serves the default queue if an ordinary workflow is in it.
+    served_queues = {*bridge.queues, *(() if queues else native_queues & {DEFAULT_QUEUE})}
+    workflow_names = sorted(workflow.name for workflow in known_workflows().values() if workflow.queue in served_queues)
+    # The last field has the queues that are left to other workers. They are reported only without --queue.
+    return bridge, Served(
+        sorted(served_queues), workflow_names, [] if queues else sorted(native_queues - served_queues)
+    )
 
 
-async def attach_bridge(bridge: Bridge, client: Client, probes: HealthServer | None) -> None:
-    """Connect a bridge to the worker that has just started, whose health then includes Celery's."""
-    engine, pulse = embedded_engine_of(client), bridge.celery.pulse
-    if probes is not None:
-        probes.child_liveness_problem = pulse.liveness_problem
-        probes.child_readiness_problem = pulse.readiness_problem
+async def attach_bridge(bridge: Bridge, client: Client, health_server: HealthServer | None) -> None:
+    """Connect a bridge to the worker that has just started, and include Celery's health in the worker's.
+
+    `health_server` is None without ``--health``.
+    """
+    engine, heartbeat = embedded_engine_of(client), bridge.celery.pulse
+    if health_server is not None:
+        health_server.child_liveness_problem = heartbeat.liveness_problem
+        health_server.child_readiness_problem = heartbeat.readiness_problem
     assert engine.router.membership is not None, "the client is a worker"
-    await engine.router.membership.add_celery(bridge.description, pulse.is_silent)
-    slots = engine.worker.threads.slots
+    # Publish the description of Celery's worker, which Celery's `inspect` reads.
+    await engine.router.membership.add_celery(bridge.description, heartbeat.is_silent)
+    thread_slots = engine.worker.threads.slots
 
     def resize(size: int) -> None:
-        had_none = not slots.size
-        slots.resize(size)
-        if had_none:  # no running step may be left whose end would cause a search
+        had_no_slots = not thread_slots.size
+        thread_slots.resize(size)
+        # The worker looks for ready runs when a step ends. Without slots, there may be no running step left, so wake
+        # the claimer here.
+        if had_no_slots:
             engine.worker.claimer.on_ready()
 
+    # The bridge calls `resize` to set the number of threads. One thread waits for each running Celery task.
     bridge.follow(client, resize)

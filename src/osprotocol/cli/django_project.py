@@ -1,4 +1,9 @@
-"""Sets up the Django project that ``DJANGO_SETTINGS_MODULE`` names, as its `manage.py` would."""
+"""Sets up the Django project that ``DJANGO_SETTINGS_MODULE`` names, as its `manage.py` would.
+
+User code that imports models needs Django to be set up first, so `app.py` calls `set_up` and then `import_deferred`
+before it runs a command. A target is a module, file or workflow that a command line names. If the project has installed
+the app ``osprotocol.django``, that app imports the project's workflows, and commands need no target.
+"""
 
 from __future__ import annotations
 
@@ -15,26 +20,36 @@ from osprotocol.workflow import known_workflows
 
 VARIABLE = "DJANGO_SETTINGS_MODULE"
 ADVICE = f"set {VARIABLE}, or add 'osprotocol.django' to INSTALLED_APPS and use 'manage.py osp'"
+"""What `target.py` advises if a target cannot be imported because Django is not set up."""
 APP = "osprotocol.django"
-"""As a target, it stands for all workflows of the project."""
+"""The name of this library's Django app. As a target, it stands for all workflows of the project."""
 _COMMANDS_WITH_TARGETS = ("run", "worker", "serve", "mcp", "workflows", "check", "schedule", "receiver")
 
 
 def has_app() -> bool:
-    """Return whether Django is set up with our app, which has imported the workflows of the project."""
+    """Return whether Django is set up with `APP` installed, which has then imported the project's workflows."""
+    # Look in `sys.modules`, so that the check itself never imports Django.
     apps = getattr(sys.modules.get("django.apps"), "apps", None)
     return apps is not None and bool(apps.ready and apps.is_installed(APP))
 
 
 def or_project(targets: list[str] | None) -> list[str]:
-    """Return the targets of a command line; without any, the project, if it has our app and workflows."""
+    """Return the given targets, or else the whole Django project as the only target.
+
+    The list is empty if no target was given and there is no project with `APP` and at least one workflow.
+    """
     return targets or ([APP] if has_app() and known_workflows() else [])
 
 
 def set_up(command: str | None) -> None:
-    """Set Django up before a command and its event loop, in which Django rejects the ORM.
+    """Call `django.setup` if the command needs Django.
 
-    With our app, every command needs its ``OSP_URL``. Without it, only those that import targets need Django.
+    This must happen before the command starts its event loop, on which Django rejects ORM calls.
+
+    - If the project has installed `APP`, every command needs Django, because the settings provide ``OSP_URL``.
+    - Otherwise only the commands that import targets need it. The setup is then skipped if the package of an installed
+      app cannot be found, because a target may still extend `sys.path`.
+    - If the settings cannot be imported, the command continues without Django, after a warning.
 
     Raises:
         CommandError: a setting is wrong, or an app cannot be imported.
@@ -50,28 +65,32 @@ def set_up(command: str | None) -> None:
     if str(Path.cwd()) not in sys.path:
         sys.path.insert(0, str(Path.cwd()))
     try:
-        installed = settings.INSTALLED_APPS
+        installed_apps = settings.INSTALLED_APPS
     except Exception as error:  # noqa: BLE001 - a target may still prepare what the settings need
         say(clean(f"osp: continuing without {VARIABLE}={os.environ[VARIABLE]}: {type(error).__name__}: {error}"))
         return
-    if not any(name == APP or name.startswith(f"{APP}.") for name in installed) and (
+    if not any(name == APP or name.startswith(f"{APP}.") for name in installed_apps) and (
         command not in _COMMANDS_WITH_TARGETS
-        or not all(find_spec(name.partition(".")[0]) for name in installed)  # a target may still extend the path
+        or not all(find_spec(name.partition(".")[0]) for name in installed_apps)  # a target may still extend the path
     ):
         return
     _load(django.setup)
     from django.db import connections
 
-    connections.close_all()  # imports may have connected
+    connections.close_all()  # Importing the apps may have opened database connections.
 
 
 def import_deferred(command: str | None) -> None:
-    """Import the modules that failed during Django's setup, if the command needs the project's workflows."""
+    """Import the modules that failed during Django's setup, if the command needs the project's workflows.
+
+    `django/_discovery.py` records those modules, and installs the hook. Without `APP`, the hook does nothing.
+    """
     if command in _COMMANDS_WITH_TARGETS:
         _load(hooks.import_deferred)
 
 
 def _load(imports: Callable[[], None]) -> None:
+    """Call a function that imports project code, and turn any error into a `CommandError`."""
     try:
         imports()
     except Exception as error:

@@ -1,4 +1,8 @@
-"""`ConfigurableCommand`: a command whose options can also be set by ``OSP_`` variables."""
+"""Lets ``OSP_`` environment variables set the options of `osp worker` and `osp serve`.
+
+A command opts in with ``@command(..., kind=ConfigurableCommand)``. Each of its options then has a variable, such as
+``OSP_PUBLIC_URL`` for ``--public-url``. The command line takes precedence, and an empty variable is ignored.
+"""
 
 from __future__ import annotations
 
@@ -15,22 +19,34 @@ from osprotocol.cli.exits import CommandError, ExitCode, exit_code_of
 from osprotocol.errors import OSProtocolError
 
 _SERVICE_LINK = re.compile(r"(tcp|udp|sctp)://.*")
-"""Kubernetes and Docker's links set OSP_PORT to such a value in every container if a service is called "osp"."""
+"""Matches the value that Kubernetes and Docker links give ``OSP_PORT`` in every container if a service is called "osp".
+
+Such a value is not meant for ``--port``, so it is ignored.
+"""
 _WITHOUT_VARIABLE = ("--db", "--env-file", "--help")
-"""`connect` reads OSP_URL for the first."""
+"""The options that get no variable here. For ``--db``, `connect` already reads ``OSP_URL``."""
 
 
 def variables_of(command: Any) -> dict[str, TyperOption]:
-    """Return the options of a command by their variable: ``--public-url`` has ``OSP_PUBLIC_URL``."""
-    options = (one for one in command.params if isinstance(one, TyperOption) and one.opts[0] not in _WITHOUT_VARIABLE)
-    return {"OSP_" + one.opts[0].removeprefix("--").replace("-", "_").upper(): one for one in options}
+    """Return the options of a Typer command by the name of their variable, such as ``OSP_PUBLIC_URL``."""
+    # `opts` has the spellings of an option. The first is the long one.
+    options = (
+        parameter
+        for parameter in command.params
+        if isinstance(parameter, TyperOption) and parameter.opts[0] not in _WITHOUT_VARIABLE
+    )
+    return {"OSP_" + option.opts[0].removeprefix("--").replace("-", "_").upper(): option for option in options}
 
 
 class ConfigurableCommand(TyperCommand):
-    """Takes the defaults of its options from the environment. An error about such an option names the variable."""
+    """A command that takes the defaults of its options from the environment.
+
+    An error about an option that was set this way names the variable, since the option is not on the command line.
+    """
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Parse the command line, which takes precedence over the variables."""
+        # Typer uses `default_map` for the options that the command line lacks, and validates those values as usual.
         ctx.default_map = {
             option.name: _items_of(value) if option.multiple else value.strip()
             for variable, option in variables_of(self).items()
@@ -41,31 +57,40 @@ class ConfigurableCommand(TyperCommand):
             return super().parse_args(ctx, args)
 
     def invoke(self, ctx: Any) -> Any:
-        """Run the command."""
+        """Run the command. Its own errors about an option also name the variable."""
         with self._naming_variables(ctx):
             return super().invoke(ctx)
 
     @contextmanager
     def _naming_variables(self, context: Any) -> Iterator[None]:
+        """Append a note such as "(--grace is set by OSP_GRACE)" to an error that is raised in the block.
+
+        An option gets a note if its value came from a variable, and the message has its flag or its parameter name as a
+        whole word. All other errors pass unchanged.
+        """
         try:
             yield
         except (TyperException, CommandError, OSProtocolError) as error:
             message = error.format_message() if isinstance(error, TyperException) else str(error)
-            sources = [
+            notes = [
                 f"{option.opts[0]} is set by {variable}"
                 for variable, option in variables_of(self).items()
                 if getattr(context.get_parameter_source(option.name), "name", "") == "DEFAULT_MAP"
                 and re.search(rf"(?<![\w-])({option.opts[0]}|{option.name})(?![\w-])", message)
             ]
-            if not sources:
+            if not notes:
                 raise
-            message = f"{message.removesuffix('.')} ({', '.join(sources)})"
+            message = f"{message.removesuffix('.')} ({', '.join(notes)})"
             if isinstance(error, TyperException):
                 raise CommandError(message, "usage", ExitCode.USAGE) from error
             raise CommandError(message, error.code, exit_code_of(error)) from error
 
 
 def _items_of(value: str) -> list[str]:
-    """Split the value of a repeatable option at line breaks if it has any, so that items can have commas."""
+    """Split the value of a repeatable option into items.
+
+    The separator is the comma, unless the value has line breaks. Then it is the line break, so items can contain
+    commas.
+    """
     items = value.splitlines() if "\n" in value else value.split(",")
     return [item.strip() for item in items if item.strip()]

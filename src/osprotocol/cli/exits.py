@@ -1,4 +1,8 @@
-"""Exit codes, and which error ends in which."""
+"""Defines the exit codes of `osp`, and maps errors to them.
+
+A command returns an `ExitCode` or raises an error. `app.py` prints the error as one line, and exits with `exit_code_of`
+the error. Scripts rely on the numbers, so they must not change.
+"""
 
 from __future__ import annotations
 
@@ -17,12 +21,12 @@ from osprotocol.errors import (
 
 
 class ExitCode(IntEnum):
-    """What the exit code of `osp` tells. `docs/cli.md` has the same table, made from this one."""
+    """The exit codes of `osp`. Each member is a number and its `meaning`, from which `docs/cli.md` is generated."""
 
     meaning: str
 
     def __new__(cls, value: int, meaning: str) -> Self:
-        """A number and one sentence about it."""
+        """Create a member whose value is the number alone, with the sentence as its `meaning`."""
         code = int.__new__(cls, value)
         code._value_, code.meaning = value, meaning
         return code
@@ -52,15 +56,16 @@ _BY_HTTP_STATUS = {
     403: ExitCode.CONFLICT,
     409: ExitCode.CONFLICT,
 }
+"""Each error class of the library has an HTTP status, even without a server. That status selects the exit code."""
 
 
 class CommandError(Exception):
-    """A command cannot go on, for a reason of the command line itself.
+    """An error that a command itself detects, such as options that contradict each other.
 
     Attributes:
-        message: one line.
-        code: stable, for ``--json``.
-        exit_code: what `osp` ends with.
+        message: one line for the user.
+        code: a stable identifier of the kind of error, which ``--json`` prints.
+        exit_code: the code with which `osp` exits.
     """
 
     def __init__(self, message: str, code: str = "usage", exit_code: ExitCode = ExitCode.USAGE) -> None:
@@ -72,25 +77,31 @@ class CommandError(Exception):
 
 
 class PipeClosedError(Exception):
-    """Whoever read our standard output has gone."""
+    """The reader of standard output has closed the pipe.
+
+    `registry.py` raises this in place of `BrokenPipeError`, which Typer would turn into exit code 1.
+    """
 
 
 def exit_code_of(error: OSProtocolError | CommandError) -> ExitCode:
-    """The exit code that an error ends in."""
+    """Return the exit code for an error."""
     if isinstance(error, CommandError):
         return error.exit_code
     return _exit_code_of_class(type(error))
 
 
 def exit_code_for(code: str | None) -> ExitCode:
-    """The exit code for the code of an error."""
+    """Return the exit code for the `code` string of an error, as a bulk result has it.
+
+    None and unknown codes are treated like a plain `OSProtocolError`.
+    """
     return _exit_code_of_class(CLASS_BY_CODE.get(str(code), OSProtocolError))
 
 
-def _exit_code_of_class(kind: type[OSProtocolError]) -> ExitCode:
-    if issubclass(kind, RunFailedError | TerminalError):
+def _exit_code_of_class(error_class: type[OSProtocolError]) -> ExitCode:
+    if issubclass(error_class, RunFailedError | TerminalError):
         return ExitCode.FAILED
-    if issubclass(kind, RunCancelledError | ApprovalRejectedError):
+    if issubclass(error_class, RunCancelledError | ApprovalRejectedError):
         return ExitCode.CANCELLED
-    default = ExitCode.USAGE if issubclass(kind, UsageError) else ExitCode.ENGINE
-    return _BY_HTTP_STATUS.get(kind.http_status, default)
+    default = ExitCode.USAGE if issubclass(error_class, UsageError) else ExitCode.ENGINE
+    return _BY_HTTP_STATUS.get(error_class.http_status, default)

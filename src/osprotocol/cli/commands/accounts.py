@@ -1,4 +1,9 @@
-"""Commands for the users of a server, their tokens and absences, and the audit log."""
+"""The commands `osp user`, `osp token`, `osp audit` and `osp away`, which manage the accounts of a server.
+
+They work directly on the server's database through `session.services`, which rejects the URL of a server. Nobody signs
+in, so the audit log attributes a change to the operating system user, except that `osp away` attributes it to the
+absent user. `audit_export.py` adds `osp audit export`. The docstrings of the commands are their help texts.
+"""
 
 from __future__ import annotations
 
@@ -60,6 +65,7 @@ Account = Annotated[
 
 
 def _password_hash() -> str:
+    """Read a password from the first line of standard input, and return its hash."""
     from osprotocol.server.auth.passwords import hash_password
 
     return hash_password(read_stdin_line()[:_MAX_PASSWORD_LINE_CHARACTERS])
@@ -91,27 +97,29 @@ async def user_add(
     Without --role, the user is a viewer. Without a password or account, the user signs in with a link from
     'osp user link'.
     """
-    hashed = _password_hash() if password_stdin else None
+    password_hash = _password_hash() if password_stdin else None
     async with session.services(create=True) as services:
+        # Validate the addresses first, so that a wrong one does not leave a user behind.
         addresses = await read_addresses(services, reach or ())
-        added = await services.users.add(
+        user = await services.users.add(
             name,
             role or ["viewer"],
             groups=group or (),
             workflows=workflow or None,
             account=account,
-            password_hash=hashed,
+            password_hash=password_hash,
             by=operating_system_user(),
         )
         if addresses:
-            await services.addresses.set(added.name, addresses, by=operating_system_user())
-    session.write(added, _roles_text(added))
+            await services.addresses.set(user.name, addresses, by=operating_system_user())
+    session.write(user, _roles_text(user))
 
 
 def _roles_text(user: UserInfo) -> str:
+    """Describe a user's access, such as "ann is approver, in finance, limited to refund"."""
     groups = f", in {', '.join(user.groups)}" if user.groups else ""
-    limit = f", limited to {', '.join(user.workflows)}" if user.workflows else ""
-    return f"{user.name} is {', '.join(user.roles)}{groups}{limit}"
+    workflow_limit = f", limited to {', '.join(user.workflows)}" if user.workflows else ""
+    return f"{user.name} is {', '.join(user.roles)}{groups}{workflow_limit}"
 
 
 @command("link", users)
@@ -135,24 +143,25 @@ async def user_link(
         raise CommandError(f"--address {address!r} is not valid; use an address such as https://runs.example.org")
     from osprotocol._store.callback_urls import ADDRESS_SETTING
 
-    expires = to_datetime(SystemClock().now()) + _LINK_LIFETIME
+    expires_at = to_datetime(SystemClock().now()) + _LINK_LIFETIME
     async with session.services() as services:
         user = await services.users.find(name)
         if user is None:
             raise UserNotFoundError(name)
-        secret = await services.links.create_sign_in(user.name, expires, by=operating_system_user())
+        secret = await services.links.create_sign_in(user.name, expires_at, by=operating_system_user())
+        # `osp serve` stores its address under this setting. The fallback is its default address.
         address = address or await services.settings.get(ADDRESS_SETTING) or "http://127.0.0.1:8321"
     link = f"{address.rstrip('/')}/sign-in?code={secret}"
-    session.write({"user": user.name, "link": link, "expiresAt": to_iso(from_datetime(expires))}, link)
+    session.write({"user": user.name, "link": link, "expiresAt": to_iso(from_datetime(expires_at))}, link)
 
 
 @command("list", users)
 async def user_list(session: Session) -> None:
     """List all users."""
     async with session.services() as services:
-        found = await services.users.all()
+        all_users = await services.users.all()
     session.write_list(
-        found,
+        all_users,
         ("NAME", "ROLES", "GROUPS", "DISABLED", "SIGN-IN", "ADDED", "WORKFLOWS"),
         _user_row,
         "no users yet; 'osp user add' adds one",
@@ -161,9 +170,19 @@ async def user_list(session: Session) -> None:
 
 def _user_row(user: UserInfo) -> tuple[object, ...]:
     disabled = "disabled" if user.disabled else ""
-    methods = ", ".join(method for method in ("password" if user.has_password else None, user.account) if method)
+    sign_in_methods = ", ".join(
+        method for method in ("password" if user.has_password else None, user.account) if method
+    )
     workflows = ", ".join(user.workflows or ("all",))
-    return user.name, ", ".join(user.roles), ", ".join(user.groups), disabled, methods, when(user.created_at), workflows
+    return (
+        user.name,
+        ", ".join(user.roles),
+        ", ".join(user.groups),
+        disabled,
+        sign_in_methods,
+        when(user.created_at),
+        workflows,
+    )
 
 
 @command("change", users)
@@ -192,8 +211,9 @@ async def user_change(
         raise CommandError("--workflow and --all-workflows contradict each other; use one of them")
     if group and no_groups:
         raise CommandError("--group and --no-groups contradict each other; use one of them")
-    hashed = _password_hash() if password_stdin else None
+    password_hash = _password_hash() if password_stdin else None
     async with session.services() as services:
+        # None leaves a property as it is. An empty list of groups, or an empty account, removes it.
         changed = await services.users.change(
             name,
             roles=role or None,
@@ -201,20 +221,24 @@ async def user_change(
             groups=[] if no_groups else group or None,
             workflows=workflow or None,
             all_workflows=all_workflows,
-            password_hash=hashed,
+            password_hash=password_hash,
             disabled=False if enable else None,
             by=operating_system_user(),
         )
-        after = await services.open_requests.with_stranded(changed)
-    _write_changed(session, after, _roles_text(changed))
+        user_with_stranded = await services.open_requests.with_stranded(changed)
+    _write_changed(session, user_with_stranded, _roles_text(changed))
 
 
 def _write_changed(session: Session, user: UserInfo, text: str) -> None:
-    """Print the changed user, then the requests that are stranded because nobody else can decide them."""
+    """Print a changed user, and then the user's stranded requests.
+
+    A request is stranded if it waits for this user, who can no longer answer it, and the other users cannot decide it
+    either. `user` must come from `with_stranded`, which finds those requests.
+    """
     session.write(user, text)
     if user.stranded and not session.json:
-        for one in user.stranded:
-            write(clean(f"{one.request_id} of {one.workflow} is stranded: {one.problem}"))
+        for request in user.stranded:
+            write(clean(f"{request.request_id} of {request.workflow} is stranded: {request.problem}"))
         say(f"to give these requests to another person: osp reassign {system.quote(user.name)} NEW")
 
 
@@ -227,8 +251,8 @@ async def user_disable(session: Session, name: Name) -> None:
     """
     async with session.services() as services:
         disabled = await services.users.change(name, disabled=True, by=operating_system_user())
-        after = await services.open_requests.with_stranded(disabled)
-    _write_changed(session, after, f"{disabled.name} is disabled")
+        user_with_stranded = await services.open_requests.with_stranded(disabled)
+    _write_changed(session, user_with_stranded, f"{disabled.name} is disabled")
 
 
 @command("away")
@@ -250,6 +274,7 @@ async def away(
 
     You can still answer them yourself.
     """
+    # There are two valid forms: --back alone, or both --deputy and --until.
     if back != (deputy is None and until is None) or (deputy is None) != (until is None):
         raise CommandError("use --deputy NAME and --until TIME, or --back")
     ends_at = None if until is None else ending(until, "--until")
@@ -257,11 +282,13 @@ async def away(
         person = by or operating_system_user()
         if by is None and await services.users.find(person) is None:
             raise CommandError(f"{person!r}, your name on this machine, is not a user; add --by NAME")
+        # With --back, `ends_at` and `deputy` are None, which ends the absence.
         user = await services.users.set_away(person, ends_at, deputy, by=person)
         deputy_user = None if user.away is None else await services.users.find(user.away.deputy)
     text = f"{user.name} is back"
     if user.away is not None:
         text = f"{user.away.deputy} answers for {user.name} until {instant(user.away.until)}"
+    # A deputy who is limited to some workflows can answer only in those that the absent user can see too.
     if deputy_user is not None and deputy_user.workflows is not None:
         text += f", only in {', '.join(filter(user.sees, deputy_user.workflows))}"
     session.write(user, text)
@@ -314,9 +341,9 @@ async def token_list(
 ) -> None:
     """List tokens, without their secrets."""
     async with session.services() as services:
-        found = await services.tokens.all(user)
+        listed_tokens = await services.tokens.all(user)
     titles = ("TOKEN", "FOR", "LABEL", "ROLES", "WORKFLOWS", "USED", "EXPIRES")
-    session.write_list(found, titles, _token_row, "no tokens yet")
+    session.write_list(listed_tokens, titles, _token_row, "no tokens yet")
 
 
 def _token_row(token: TokenInfo) -> tuple[object, ...]:
@@ -354,18 +381,19 @@ async def audit_list(
 ) -> None:
     """List the actions of users, oldest first."""
     async with session.services() as services:
-        found = (await services.audit_log.entries(by=by, run=run, limit=limit))[::-1]
+        # The query returns the newest entries first, so that `limit` keeps those. They are printed oldest first.
+        entries = (await services.audit_log.entries(by=by, run=run, limit=limit))[::-1]
     session.write_list(
-        found,
+        entries,
         ("NUMBER", "AT", "BY", "VIA", "DID", "TO", "DETAIL"),
         _audit_row,
         "no records yet",
     )
 
 
-def _audit_row(one: AuditEntry) -> tuple[object, ...]:
-    subject = one.request_id or one.run_id
-    return one.number, when(one.at), one.by, one.via, one.action, subject, to_json(one.detail)
+def _audit_row(entry: AuditEntry) -> tuple[object, ...]:
+    subject = entry.request_id or entry.run_id
+    return entry.number, when(entry.at), entry.by, entry.via, entry.action, subject, to_json(entry.detail)
 
 
 @command("verify", audit)
@@ -383,21 +411,25 @@ async def audit_verify(
     """
     saved_head = None if head is None else _parse_head(head)
     async with session.services() as services:
-        broken = await services.audit_log.verify(saved_head)
-        number, newest = await services.audit_log.head()
-    text = f"{number} records, none changed; head {number}:{newest}"
-    if broken is not None:
-        text = f"record {broken} was changed or removed"
-        if broken > number:
+        # The log is a hash chain, and its head is the number and hash of the newest record. `verify` returns the number
+        # of the first altered record, or None if the log is intact.
+        altered_number = await services.audit_log.verify(saved_head)
+        head_number, head_hash = await services.audit_log.head()
+    text = f"{head_number} records, none changed; head {head_number}:{head_hash}"
+    if altered_number is not None:
+        text = f"record {altered_number} was changed or removed"
+        if altered_number > head_number:
             reason = "the log was cut off, or it is another log"
-            text = f"record {broken} is missing, the last one is {number}: {reason}"
-    session.write({"records": number, "broken": broken, "head": f"{number}:{newest}"}, text)
-    return ExitCode.SUCCESS if broken is None else ExitCode.FAILED
+            text = f"record {altered_number} is missing, the last one is {head_number}: {reason}"
+    session.write({"records": head_number, "broken": altered_number, "head": f"{head_number}:{head_hash}"}, text)
+    return ExitCode.SUCCESS if altered_number is None else ExitCode.FAILED
 
 
 def _parse_head(text: str) -> tuple[int, str]:
-    number, sign, digest = text.partition(":")
-    if not sign or not (number.isascii() and number.isdigit()) or len(number) > 18:
+    """Parse the ``NUMBER:HASH`` that `osp audit head` prints."""
+    number, colon, digest = text.partition(":")
+    # Any number with at most 18 digits fits into a 64-bit integer.
+    if not colon or not (number.isascii() and number.isdigit()) or len(number) > 18:
         raise CommandError(f"--head: {text!r} must have the form NUMBER:HASH")
     return int(number), digest
 
@@ -409,5 +441,5 @@ async def audit_head(session: Session) -> None:
     Save them elsewhere. 'osp audit verify --head' then detects whether the log was cut off.
     """
     async with session.services() as services:
-        number, newest = await services.audit_log.head()
-    session.write({"number": number, "hash": newest}, f"{number}:{newest}")
+        head_number, head_hash = await services.audit_log.head()
+    session.write({"number": head_number, "hash": head_hash}, f"{head_number}:{head_hash}")

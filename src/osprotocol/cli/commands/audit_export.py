@@ -1,4 +1,8 @@
-"""`osp audit export`: exports the decisions of a period from a database or a server."""
+"""`osp audit export`, which prints the decided requests of a period as NDJSON or CSV.
+
+A `Decision` is one closed request with its votes. Unlike the other audit commands, which are in `accounts.py`, this one
+also works with the URL of a server. `_text/audit_files.py` has the two formats.
+"""
 
 from __future__ import annotations
 
@@ -64,17 +68,19 @@ async def audit_export(
         raise CommandError("--since must be before --until")
     count = 0
 
-    async def counted(found: AsyncIterator[Decision]) -> AsyncIterator[Decision]:
+    async def counted(decisions: AsyncIterator[Decision]) -> AsyncIterator[Decision]:
         nonlocal count
-        async for decision in found:
+        async for decision in decisions:
             count += 1
             yield decision
 
     async with session.connect() as client:
-        found = counted(await _decisions(client, start, end))
-        async for chunk in as_csv(found, delimiter or ",", None) if format == "csv" else as_ndjson(found):
+        decisions = counted(await _decisions(client, start, end))
+        # The None makes `as_csv` write times in the time zone of this machine.
+        async for chunk in as_csv(decisions, delimiter or ",", None) if format == "csv" else as_ndjson(decisions):
             with writing_output():
-                sys.stdout.buffer.write(chunk)  # bytes, to bypass the platform's encoding and newline translation
+                # Write bytes, to bypass the platform's encoding and newline translation.
+                sys.stdout.buffer.write(chunk)
                 sys.stdout.buffer.flush()
     if not session.json:
         period = "".join(
@@ -86,6 +92,11 @@ async def audit_export(
 
 
 def _parse_bound(text: str | None, option: str) -> datetime | None:
+    """Parse the value of ``--since`` or ``--until``; return None if the option was not given.
+
+    A duration such as ``30d`` means that long ago. A date or time without a zone is in the local time zone, and a date
+    for ``--until`` includes that whole day.
+    """
     from osprotocol._text.audit_files import read_bound
 
     if text is None:
@@ -94,6 +105,10 @@ def _parse_bound(text: str | None, option: str) -> datetime | None:
 
 
 async def _decisions(client: Client, since: datetime | None, until: datetime | None) -> AsyncIterator[Decision]:
+    """Return an iterator over the decisions of a period. A bound of None leaves that side open.
+
+    A database is read while the caller iterates. A server returns all decisions in one response.
+    """
     from osprotocol._engine.engine import EmbeddedEngine
     from osprotocol._http.engine import HttpEngine
     from osprotocol._http.updates import load

@@ -1,4 +1,8 @@
-"""Reads notification channels from the environment, and parses and formats notification addresses."""
+"""Reads notification channels from the environment, and parses and formats notification addresses.
+
+A channel is a way to send notifications, such as a mail server. An address is a recipient in one channel, such as
+``mail=ann@example.org``. This module has no command of its own; `osp serve`, `osp reach` and `osp user add` use it.
+"""
 
 from __future__ import annotations
 
@@ -19,61 +23,82 @@ if TYPE_CHECKING:
     from osprotocol.server.settings import ChannelSettings, SlackSettings
 
 _VARIABLE = re.compile(r"OSP_CHANNEL_([A-Za-z0-9_]+?)(_FILE)?")
+"""Matches the variable of a channel. Group 1 is the channel's name; group 2 is set if the value is a file with the
+URL."""
 _SLACK_PREFIX_BY_VARIABLE = {"OSP_SLACK_BOT": "xoxb-", "OSP_SLACK_APP": "xapp-"}
+"""The variables with the two tokens of the Slack app, in the order of the fields of `SlackSettings`."""
 
 
 def channel_settings() -> tuple[ChannelSettings | SlackSettings, ...]:
-    """Return the channels that the environment configures, such as ``OSP_CHANNEL_MAIL=smtps://...``.
+    """Return the channels that the environment configures, including the Slack app.
+
+    ``OSP_CHANNEL_TEAM_MAIL=smtps://...`` configures the channel ``team-mail``. With the suffix ``_FILE``, the variable
+    names a file that contains the URL.
 
     Raises:
-        CommandError: a file cannot be read, or a value is not a URL. The value is not shown: it may be secret.
+        CommandError: a file cannot be read, two variables configure the same channel, or a value is not a URL. The
+            value is not shown, because it may be secret.
     """
     from osprotocol.server.settings import ChannelSettings
 
-    found: dict[str, ChannelSettings | SlackSettings] = {}
+    channel_by_name: dict[str, ChannelSettings | SlackSettings] = {}
     if (slack := _slack_settings()) is not None:
-        found[slack.name] = slack
+        channel_by_name[slack.name] = slack
     for variable, value in sorted(os.environ.items()):
-        parts = _VARIABLE.fullmatch(variable)
-        if parts is None or not value:
+        name_match = _VARIABLE.fullmatch(variable)
+        if name_match is None or not value:
             continue
-        name, url = parts[1].lower().replace("_", "-"), (read_file(value, variable) if parts[2] else value).strip()
-        if name in found:
-            raise CommandError(f"{found[name].source} and {variable} configure the same channel; unset one of them")
+        name, url = (
+            name_match[1].lower().replace("_", "-"),
+            (read_file(value, variable) if name_match[2] else value).strip(),
+        )
+        if name in channel_by_name:
+            raise CommandError(
+                f"{channel_by_name[name].source} and {variable} configure the same channel; unset one of them"
+            )
         if "://" not in url or not url.isprintable():
             raise CommandError(f"{variable} is not a URL such as smtps://USER:PASSWORD@HOST?from=ADDRESS")
-        found[name] = ChannelSettings(name, url, variable)
-    return tuple(found.values())
+        channel_by_name[name] = ChannelSettings(name, url, variable)
+    return tuple(channel_by_name.values())
 
 
 def _slack_settings() -> SlackSettings | None:
     """Return the settings of the Slack app, or None if the environment configures none."""
     from osprotocol.server.settings import SlackSettings
 
-    tokens = dict[str, str]()
+    token_by_variable = dict[str, str]()
     for name, prefix in _SLACK_PREFIX_BY_VARIABLE.items():
-        values = {one: os.environ.get(one, "") for one in (name, f"{name}_FILE")}
-        if all(values.values()):
+        value_by_variable = {variable: os.environ.get(variable, "") for variable in (name, f"{name}_FILE")}
+        if all(value_by_variable.values()):
             raise CommandError(f"{name} and {name}_FILE are both set; unset one of them")
-        file = values[f"{name}_FILE"]
-        token = (read_file(file, f"{name}_FILE") if file else values[name]).strip()
+        file = value_by_variable[f"{name}_FILE"]
+        token = (read_file(file, f"{name}_FILE") if file else value_by_variable[name]).strip()
         if token and not (token.startswith(prefix) and token.isascii() and token.isprintable()):
             raise CommandError(f"{name} is not a token that begins with {prefix}")
-        tokens[name] = token
-    if not any(tokens.values()):
+        token_by_variable[name] = token
+    if not any(token_by_variable.values()):
         return None
-    for name, token in tokens.items():
+    for name, token in token_by_variable.items():
         if not token:
             raise CommandError(
                 f"votes in Slack also need {name}, the token that begins with {_SLACK_PREFIX_BY_VARIABLE[name]}"
             )
-    return SlackSettings(*tokens.values())
+    return SlackSettings(*token_by_variable.values())
 
 
 async def read_addresses(
     services: Services, words: Iterable[str], *, outcomes: bool = False, problems: bool = False
 ) -> list[Address]:
-    """Parse and validate arguments such as ``mail=ann@example.org:10m``, and return the addresses.
+    """Parse and validate arguments of the form ``CHANNEL[=ADDRESS][:DELAY]``, and return the addresses.
+
+    With ``mail=ann@example.org:10m``, a mail is sent only if the request is still open after ten minutes. If there are
+    any arguments, this also stores the names and kinds of the environment's channels in the database.
+
+    Args:
+        services: the services of the database.
+        words: the arguments from the command line.
+        outcomes: whether the addresses also get the results of the runs that their owner started.
+        problems: whether the addresses also get failed runs, runs that need attention, and lasting incidents.
 
     Raises:
         CommandError: a delay is not a valid duration.
@@ -87,7 +112,7 @@ async def read_addresses(
         addresses.append(Address(channel=channel, to=to, after_ms=after_ms, outcomes=outcomes, problems=problems))
     if addresses:
         # Register the channels now: the server may not have started with this environment yet.
-        await services.addresses.set_channels({one.name: one.kind for one in channel_settings()})
+        await services.addresses.set_channels({settings.name: settings.kind for settings in channel_settings()})
         await services.addresses.check(addresses)
     return addresses
 

@@ -1,4 +1,9 @@
-"""`osp check`: replays unfinished runs on a copy of the database, to see whether they can continue with new code."""
+"""`osp check`, which reports whether unfinished runs could continue with changed code.
+
+Users run it before a deploy. `check_replays` in `_sqlite/replay_check.py` replays each run on a copy of the database,
+without executing any step. This module provides the database file, imports the new code, and prints a report for each
+workflow.
+"""
 
 from __future__ import annotations
 
@@ -51,16 +56,21 @@ async def check(
     targets = or_project(targets)
     if not targets:
         raise CommandError("no TARGET; use a module or file with the new code, such as: osp check flow.py")
-    found: dict[str, list[ReplayResult]] = defaultdict(list)
+    results_by_workflow: dict[str, list[ReplayResult]] = defaultdict(list)
     async with _database_file(session) as path:
+        # The import registers the workflows, which is how `check_replays` finds the new code.
         load_workflows(targets)
-        async for one in check_replays(path, workflow):
-            found[one.workflow].append(one)
-    for name in sorted(found):
-        _write_report(session, name, found[name])
-    if not found and not session.json:
+        async for result in check_replays(path, workflow):
+            results_by_workflow[result.workflow].append(result)
+    for name in sorted(results_by_workflow):
+        _write_report(session, name, results_by_workflow[name])
+    if not results_by_workflow and not session.json:
         write("no unfinished runs")
-    return ExitCode.FAILED if any(one.problem for runs in found.values() for one in runs) else ExitCode.SUCCESS
+    return (
+        ExitCode.FAILED
+        if any(result.problem for results in results_by_workflow.values() for result in results)
+        else ExitCode.SUCCESS
+    )
 
 
 @asynccontextmanager
@@ -74,7 +84,7 @@ async def _database_file(session: Session) -> AsyncIterator[Path]:
 
         with tempfile.TemporaryDirectory(prefix="osp-check-") as folder:
             path = Path(folder) / "runs.db"
-            # Bypass the client, which would upgrade the schema.
+            # Copy without connecting a client, which would upgrade the schema of the live database.
             await asyncio.to_thread(save, parse_address(session.address or ""), path, SystemClock().now())
             yield path
     elif path.exists():
@@ -83,37 +93,53 @@ async def _database_file(session: Session) -> AsyncIterator[Path]:
         raise session.no_database(path, "choose another one with --db")
 
 
-def _write_report(session: Session, name: str, runs: list[ReplayResult]) -> None:
+def _write_report(session: Session, workflow_name: str, results: list[ReplayResult]) -> None:
+    """Print how many runs of one workflow would continue, and why the others would stop.
+
+    JSON lists every run that would stop. The text groups them by problem, with the most frequent problem first.
+    """
     from osprotocol._runtime.calls.compare import advice_for
 
-    stopped = [one for one in runs if one.problem is not None]
-    replacing = sum(one.replaces_request for one in runs if one.problem is None)
-    at_risk = [one.run_id for one in runs if one.stops_if_killed]
+    stopped = [result for result in results if result.problem is not None]
+    # These runs would continue, but would withdraw an open request and open a different one.
+    new_question_count = sum(result.replaces_request for result in results if result.problem is None)
+    # These runs were executing. They would continue after a clean shutdown, but may stop if their worker crashes.
+    at_risk_ids = [result.run_id for result in results if result.stops_if_killed]
     if session.json:
-        totals = {"workflow": name, "runs": len(runs), "goOn": len(runs) - len(stopped), "askAnew": replacing}
-        problems = [{**_problem_to_wire(one), "advice": advice_for(one.differences)} for one in stopped]
-        write(to_json({**totals, "stop": problems} | ({"stopIfKilled": at_risk} if at_risk else {})))
+        totals = {
+            "workflow": workflow_name,
+            "runs": len(results),
+            "goOn": len(results) - len(stopped),
+            "askAnew": new_question_count,
+        }
+        problems = [{**_problem_to_wire(result), "advice": advice_for(result.differences)} for result in stopped]
+        write(to_json({**totals, "stop": problems} | ({"stopIfKilled": at_risk_ids} if at_risk_ids else {})))
         return
-    line = f"{clean(name)}: {len(runs) - len(stopped)} of {len(runs)} runs would continue"
-    write(line + (f", {replacing} of them after a new question" if replacing else ""))
-    if at_risk:
-        write(f"  {len(at_risk)} of them were executing, and may stop if their worker is killed or already dead")
-    by_problem: dict[str, list[str]] = defaultdict(list)
-    for one in stopped:
-        by_problem[one.problem or ""].append(one.run_id)
-    by_frequency = sorted(by_problem.items(), key=lambda item: -len(item[1]))
-    for problem, ids in by_frequency[:_MAX_LISTED_PROBLEMS]:
-        more = f" and {len(ids) - _MAX_LISTED_RUNS} more" if len(ids) > _MAX_LISTED_RUNS else ""
-        write(f"  {len(ids)} would stop: {clean(problem)}")
-        write(f"    {', '.join(ids[:_MAX_LISTED_RUNS])}{more}")
+    line = f"{clean(workflow_name)}: {len(results) - len(stopped)} of {len(results)} runs would continue"
+    write(line + (f", {new_question_count} of them after a new question" if new_question_count else ""))
+    if at_risk_ids:
+        write(f"  {len(at_risk_ids)} of them were executing, and may stop if their worker is killed or already dead")
+    run_ids_by_problem: dict[str, list[str]] = defaultdict(list)
+    for result in stopped:
+        run_ids_by_problem[result.problem or ""].append(result.run_id)
+    by_frequency = sorted(run_ids_by_problem.items(), key=lambda item: -len(item[1]))
+    for problem, run_ids in by_frequency[:_MAX_LISTED_PROBLEMS]:
+        more = f" and {len(run_ids) - _MAX_LISTED_RUNS} more" if len(run_ids) > _MAX_LISTED_RUNS else ""
+        write(f"  {len(run_ids)} would stop: {clean(problem)}")
+        write(f"    {', '.join(run_ids[:_MAX_LISTED_RUNS])}{more}")
     if len(by_frequency) > _MAX_LISTED_PROBLEMS:
         write(f"  and {len(by_frequency) - _MAX_LISTED_PROBLEMS} more reasons; --json lists all")
-    for advice in advice_for([difference for one in stopped for difference in one.differences]):
+    for advice in advice_for([difference for result in stopped for difference in result.differences]):
         write(f"  {clean(advice)}.")
 
 
-def _problem_to_wire(one: ReplayResult) -> dict[str, Any]:
-    difference = one.difference
-    sides = {} if difference is None else {"key": difference.key, "recorded": difference.recorded}
-    asked = {} if difference is None else {"asked": difference.asked}
-    return {"runId": one.run_id, "message": one.problem, **sides, **asked}
+def _problem_to_wire(result: ReplayResult) -> dict[str, Any]:
+    """Return the JSON fields for a run that would stop.
+
+    If the code and the journal disagree, ``key`` is the position, ``recorded`` describes the call in the journal, and
+    ``asked`` describes the call that the new code makes.
+    """
+    difference = result.difference
+    journal_fields = {} if difference is None else {"key": difference.key, "recorded": difference.recorded}
+    code_fields = {} if difference is None else {"asked": difference.asked}
+    return {"runId": result.run_id, "message": result.problem, **journal_fields, **code_fields}

@@ -1,4 +1,16 @@
-"""Commands that control runs: pause, resume, cancel, retry, fork, delete."""
+"""The commands that control runs: `osp pause`, `resume`, `cancel`, `retry`, `fork` and `delete`.
+
+A command takes one of three paths, which differ in their output:
+
+- For a single run id, `_apply` calls a method of the run's `Execution`. ``--json`` prints the run's snapshot, and an
+  error ends the command.
+- For several ids or a filter, `_steer` sends a control command to the engine in bulk. Each run gets a `BulkResult`, and
+  an error affects only that run.
+- `_apply_to_each` has the same output as `_steer`, for the actions that have no bulk command.
+
+`cli/registry.py` expands a parameter of type `RunFilter` into the options ``--status``, ``--workflow``, ``--label`` and
+``--text``, and appends the `price` of a command, a warning about its consequences, to the help.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +37,7 @@ from osprotocol.protocol.events import CANCELLING, BulkResult
 from osprotocol.protocol.snapshot import RunSnapshot
 
 _NO_WORKER = "no running worker has workflow"
-"""How `RunSnapshot.stuck` begins if that is the reason."""
+"""The beginning of `RunSnapshot.stuck` for a run whose workflow no running worker has."""
 
 RunIds = Annotated[
     list[str] | None, typer.Argument(metavar="[RUN]...", help="Run ids. Without them, use a filter such as --label.")
@@ -33,7 +45,7 @@ RunIds = Annotated[
 Act = Callable[[Execution[Any]], Awaitable[str]]
 """Applies an action to a run, and returns a description of the result."""
 Find = Callable[[Client, RunFilter], AsyncIterator[RunSnapshot]]
-"""Unused; earlier releases have this name."""
+"""Old releases only: this name is unused, and stays importable because they had it."""
 
 
 @command("pause")
@@ -47,11 +59,13 @@ async def pause(
 
     async def act(execution: Execution[Any]) -> str:
         await execution.pause(reason, by=by)
+        # A pause is settled once the running steps have finished.
         waits = [wait for wait in execution.waiting_on if wait.kind == "paused"]
         return "paused" if all(wait.settled for wait in waits) else PAUSING
 
     if runs and len(runs) == 1 and not chosen:
         return await _apply(session, runs[0], act)
+    # `_steer` replaces an empty name with the client's user, here and in the other commands.
     return await _steer(session, runs, chosen, c.Pause(by or "", reason))
 
 
@@ -68,6 +82,7 @@ async def resume(
 ) -> ExitCode:
     """Resume paused runs. Open requests stay open."""
     if restored:
+        # `_empty` has the filter options that were given an empty value.
         if runs or chosen or chosen._empty:
             raise CommandError("--restored applies to all restored runs; use it without run ids and filters")
         return await _resume_restored(session, by)
@@ -82,9 +97,17 @@ async def resume(
 
 
 async def _resume_restored(session: Session, by: str | None) -> ExitCode:
+    """Continue all runs that are held because the database was restored from a backup.
+
+    Such a run is not paused. It has an open attention request with the reason ``restored``, whose answer is ``retry``.
+    """
     async with session.connect() as client:
-        requests = [one for one in await all_requests(client, kind="attention") if isinstance(one.payload, dict)]
-        request_by_run_id = {one.run_id: one for one in requests if one.payload.get("reason") == "restored"}
+        requests = [
+            request for request in await all_requests(client, kind="attention") if isinstance(request.payload, dict)
+        ]
+        request_by_run_id = {
+            request.run_id: request for request in requests if request.payload.get("reason") == "restored"
+        }
 
         async def act(execution: Execution[Any]) -> str:
             await request_by_run_id[execution.id].respond("retry", by=by)
@@ -106,11 +129,13 @@ async def cancel(
     """Cancel runs. Their cleanup code runs first, unless you use --force."""
 
     async def act(execution: Execution[Any]) -> str:
+        # Without --force, `graceful=None` keeps the default behavior.
         outcome = await execution.cancel(reason, by=by, graceful=False if force else None)
         return outcome if outcome == "cancelled" else CANCELLING
 
     if runs and len(runs) == 1 and not chosen:
         return await _apply(session, runs[0], act)
+    # The last argument is `graceful`.
     return await _steer(session, runs, chosen, c.Cancel(by or "", reason, False if force else None))
 
 
@@ -171,23 +196,29 @@ async def retry(
 
 
 async def _retry_one(session: Session, run: str, target: str | None, *, again: bool, by: str | None) -> int:
+    """Retry a single run, and print the new run's id and any reason why it cannot continue.
+
+    With a `target`, which is the value of ``--run``, this process executes the retry and follows it instead.
+    """
     if target is not None:
-        from osprotocol.cli.commands.retry_here import retry_here  # the other commands here need no worker
+        # This is imported late, because the other commands in this module do not need the code of a worker.
+        from osprotocol.cli.commands.retry_here import retry_here
 
         return await retry_here(session, run, target, again=again, by=by)
     async with session.connect() as client:
-        old = await client.get(run)
-        snapshot = (await old.retry(again=again, by=by)).snapshot
-        sagas = await saga_clause(old, snapshot.id)
+        original = await client.get(run)
+        snapshot = (await original.retry(again=again, by=by)).snapshot
+        # This is a warning that the retry repeats the sagas that were rolled back, or "" if there is nothing to report.
+        saga_warning = await saga_clause(original, snapshot.id)
     if not session.is_remote and (snapshot.stuck or "").startswith(_NO_WORKER):
         osp = session.command_prefix
-        advice = f"start one with: {osp} worker TARGET  (or execute it here: {osp} retry {old.id} --run TARGET)"
+        advice = f"start one with: {osp} worker TARGET  (or execute it here: {osp} retry {original.id} --run TARGET)"
         obstacle = f"{_NO_WORKER} {snapshot.workflow!r}; {advice}"
     else:
         obstacle = snapshot.stuck or ""
-    _write_new_run(session, snapshot, f"retry of {old.id}", obstacle)
-    if sagas and not session.json:
-        say(sagas)
+    _write_new_run(session, snapshot, f"retry of {original.id}", obstacle)
+    if saga_warning and not session.json:
+        say(saga_warning)
     return ExitCode.SUCCESS
 
 
@@ -206,45 +237,62 @@ async def fork(
     your approval alone is enough.
     """
     async with session.connect() as client:
-        old = await client.get(run)
-        snapshot = (await old.fork(after, by=by)).snapshot
-    _write_new_run(session, snapshot, f"fork of {old.id}", snapshot.stuck)
+        original = await client.get(run)
+        snapshot = (await original.fork(after, by=by)).snapshot
+    _write_new_run(session, snapshot, f"fork of {original.id}", snapshot.stuck)
 
 
-def _write_new_run(session: Session, snapshot: RunSnapshot, what: str, obstacle: str | None) -> None:
+def _write_new_run(session: Session, snapshot: RunSnapshot, origin: str, obstacle: str | None) -> None:
+    """Print the id of a new run, then its `origin`, such as "fork of ID", and any `obstacle` that keeps it waiting."""
     session.write(snapshot, snapshot.id)
     if not session.json:
-        say(f"started a {what}" + (f"; {clean(obstacle)}" if obstacle else ""))
+        say(f"started a {origin}" + (f"; {clean(obstacle)}" if obstacle else ""))
 
 
 async def _steer(
     session: Session, runs: Sequence[str] | None, run_filter: RunFilter, action: c.ControlCommand
 ) -> ExitCode:
-    """Act on the named runs, or on all that match the filter, and print each result. Return the highest exit code."""
+    """Apply a control command to the named runs, or to all runs that match the filter, and print each result.
+
+    Exactly one of `runs` and `run_filter` must be given. Return the highest exit code of the results.
+    """
+    # An option with an empty value, as from an unset shell variable, must not silently select all runs.
     reject_empty(dict.fromkeys(run_filter._empty, ""))
     if bool(runs) == bool(run_filter):
         raise CommandError("use run ids or a filter such as --label NAME=VALUE" + (", not both" if runs else ""))
     async with session.connect() as client:
-        engine, chosen, worst = engine_of(client), filter_of(**run_filter), ExitCode.SUCCESS
-        done, selector = ACTION_BY_COMMAND[type(action)].done, Selector(engine, action, chosen, only_applicable=True)
-        found = [] if runs else await selector.all()
-        ids = [await _full_id(client, run) for run in runs] if runs else [run.id for run in found]
-        async for result in steer(engine, ids, action._replace(by=action.by or client.person), found):
-            worst = max(worst, _write_result(session, result.model_copy(update={"message": result.message or done})))
-    if not ids:
+        engine, engine_filter, exit_code = engine_of(client), filter_of(**run_filter), ExitCode.SUCCESS
+        # With `only_applicable`, a filter without a status skips the runs whose status does not allow the action.
+        success_text, selector = (
+            ACTION_BY_COMMAND[type(action)].done,
+            Selector(engine, action, engine_filter, only_applicable=True),
+        )
+        matching_runs = [] if runs else await selector.all()
+        run_ids = [await _full_id(client, run) for run in runs] if runs else [run.id for run in matching_runs]
+        async for result in steer(engine, run_ids, action._replace(by=action.by or client.person), matching_runs):
+            exit_code = max(
+                exit_code, _write_result(session, result.model_copy(update={"message": result.message or success_text}))
+            )
+    if not run_ids:
         say("no matching runs")
-    return worst
+    return exit_code
 
 
 async def _full_id(client: Client, run: str) -> str:
-    is_whole = len(run) >= RUN_ID_CHARACTERS and not id_ending(typed_id(run))
+    """Return the full id of a run whose id may be shortened. A complete id needs no query.
+
+    If the lookup fails, the text is returned unchanged, and the bulk action reports the error for that run.
+    """
+    # `typed_id` converts to lowercase. `id_ending` recognizes the console's short form, which is the end of an id.
+    is_complete = len(run) >= RUN_ID_CHARACTERS and not id_ending(typed_id(run))
     try:
-        return typed_id(run) if is_whole else (await client.get(run)).id
+        return typed_id(run) if is_complete else (await client.get(run)).id
     except OSProtocolError:
-        return run  # the action reports it
+        return run
 
 
 def _write_result(session: Session, result: BulkResult) -> ExitCode:
+    """Print the result for one run, and return its exit code. Without ``--json``, a failure goes to standard error."""
     if result.ok:
         session.write(result, f"{result.run_id} {result.message}")
         return ExitCode.SUCCESS
@@ -253,6 +301,7 @@ def _write_result(session: Session, result: BulkResult) -> ExitCode:
 
 
 async def _apply(session: Session, run: str, act: Act) -> ExitCode:
+    """Apply `act` to a single run, and print the result. An error propagates and ends the command."""
     async with session.connect() as client:
         execution = await client.get(run)
         message = await act(execution)
@@ -262,7 +311,7 @@ async def _apply(session: Session, run: str, act: Act) -> ExitCode:
 
 async def _apply_to_each(session: Session, client: Client, runs: Sequence[str], act: Act) -> ExitCode:
     """Apply `act` to each run, printing errors and continuing after them. Return the highest exit code."""
-    worst = ExitCode.SUCCESS
+    exit_code = ExitCode.SUCCESS
     for run in runs:
         try:
             execution = await client.get(run)
@@ -271,7 +320,7 @@ async def _apply_to_each(session: Session, client: Client, runs: Sequence[str], 
             result = rejected(run, error)
         else:
             result = BulkResult(run_id=execution.id, ok=True, status=execution.status, message=message)
-        worst = max(worst, _write_result(session, result))
+        exit_code = max(exit_code, _write_result(session, result))
     if not runs:
         say("no matching runs")
-    return worst
+    return exit_code

@@ -1,4 +1,12 @@
-"""The checks of `osp doctor`: first the database itself, then its workers, runs, incidents and accounts."""
+"""The checks of `osp doctor`. The command itself is in `maintenance.py`, and calls `check_everything`.
+
+There are two stages. First the store's own doctor examines the database without a client, because connecting would
+create or upgrade it. If the database is fit to open, a client then checks its workers, runs, requests, incidents and
+accounts.
+
+Each check returns findings with the level ``good``, ``note`` or ``bad``; any ``bad`` one makes the exit code 1. An
+incident is one cause of work not happening, such as a workflow without a worker; `_services/incidents/` detects them.
+"""
 
 from __future__ import annotations
 
@@ -34,18 +42,26 @@ _CHECK_BY_KIND = {
     "unanswerable": "quorum",
     "notification": "addresses",
 }
-"""The names that ``--json`` has had since before there were kinds."""
+"""The check name in the findings for each kind of incident. Other kinds use their own name.
+
+These names are older than the kinds, and stay because they are part of the ``--json`` output.
+"""
 _UNFINISHED_STATUSES = tuple(status for status in RunStatus if status not in FINAL_STATUSES)
 _NEEDED_TO_OPEN = ("sqlite", "filesystem", "server", "schema", "integrity")
+"""The checks of the first stage. If one of them is ``bad``, no client is opened."""
 _READ_TO_OPEN = ("migrations", "journal", "runs", "settings", "workers", "step_slots")
+"""The tables that a client reads when it connects."""
 _CLIENT_CHECKS = "workers, runs, requests, incidents and accounts"
+"""Describes the second stage, for the message that it was skipped."""
 
 
 class _Check(NamedTuple):
-    """A check that needs a client.
+    """A check of the second stage, which needs a client.
 
     Attributes:
-        tables: those that it reads; None for nearly all.
+        name: the name under which a failure to run the check is reported.
+        run: performs the check and returns its findings.
+        tables: the tables that the check reads; None if it reads nearly all. It is skipped if one of them is locked.
     """
 
     name: str
@@ -54,10 +70,10 @@ class _Check(NamedTuple):
 
 
 async def check_everything(session: Session) -> list[Finding]:
-    """Run every check that can run, and return the findings in order. They name the checks that could not."""
+    """Run every check that can run, and return the findings in order. Skipped checks are reported in findings too."""
     findings = await asyncio.to_thread(lambda: list(_check_database(session)))
     if [finding.check for finding in findings] == ["server"]:
-        return findings  # it cannot be reached
+        return findings  # The PostgreSQL server cannot be reached.
     if reason := _reason_not_to_open(findings):
         return [*findings, Finding("opening", "note", f"not checked: {_CLIENT_CHECKS}; {reason}")]
     try:
@@ -72,6 +88,7 @@ async def check_everything(session: Session) -> list[Finding]:
 
 
 def _reason_not_to_open(findings: list[Finding]) -> str | None:
+    """Return why no client may connect, given the findings about the database; None if connecting is safe."""
     level_by_check = {finding.check: finding.level for finding in findings}
     for check in _NEEDED_TO_OPEN:
         if level_by_check.get(check) == "bad":
@@ -82,20 +99,26 @@ def _reason_not_to_open(findings: list[Finding]) -> str | None:
 
 
 def _checks_of(client: Client) -> Iterator[_Check]:
+    """Yield the checks of the second stage, which must run in this order.
+
+    Three of them share the list `stuck_runs`. `_check_runs` fills it, `_check_incidents` removes the runs that an
+    incident explains, and `_check_unexplained` reports the rest.
+    """
     services = services_of(client)
-    stuck: list[RunSnapshot] = []  # found with the runs, and explained by the incidents where they can
-    of_runs = (*_READ_TO_OPEN, "requests", "large_values", "step_waits", "step_limits")
-    of_people = (*of_runs, "users", "tokens", "addresses", "reach", "devices", "inboxes")
-    if services.database.path is None:  # the SQLite checks have already verified the audit log
+    stuck_runs: list[RunSnapshot] = []
+    run_tables = (*_READ_TO_OPEN, "requests", "large_values", "step_waits", "step_limits")
+    run_and_account_tables = (*run_tables, "users", "tokens", "addresses", "reach", "devices", "inboxes")
+    # Only PostgreSQL has no path. For SQLite, the first stage has already verified the audit log.
+    if services.database.path is None:
         yield _Check("audit", lambda: _check_audit_log(services), ("audit", "audit_texts", "settings"))
     yield _Check("workers", lambda: _check_workers(client), ("workers", "runs"))
-    yield _Check("runs", lambda: _check_runs(client, stuck), of_runs)
-    yield _Check("requests", lambda: _check_requests(client), of_people)
-    yield _Check("incidents", lambda: _check_incidents(services, stuck), None)
-    yield _Check("stuck", lambda: _check_unexplained(stuck), ())
-    yield _Check("addresses", lambda: _check_notifications(services), of_people)
-    yield _Check("approvers", lambda: _check_approvers(services), of_people)
-    yield _Check("guards", lambda: _check_guards(services), of_people)
+    yield _Check("runs", lambda: _check_runs(client, stuck_runs), run_tables)
+    yield _Check("requests", lambda: _check_requests(client), run_and_account_tables)
+    yield _Check("incidents", lambda: _check_incidents(services, stuck_runs), None)
+    yield _Check("stuck", lambda: _check_unexplained(stuck_runs), ())
+    yield _Check("addresses", lambda: _check_notifications(services), run_and_account_tables)
+    yield _Check("approvers", lambda: _check_approvers(services), run_and_account_tables)
+    yield _Check("guards", lambda: _check_guards(services), run_and_account_tables)
 
 
 async def _attempt(session: Session, check: _Check) -> list[Finding]:
@@ -110,7 +133,10 @@ async def _attempt(session: Session, check: _Check) -> list[Finding]:
 
 
 async def _find_lock(session: Session, tables: tuple[str, ...] | None) -> str | None:
-    """Describe a lock on one of these tables. A client of PostgreSQL would wait for it without a timeout."""
+    """Describe a lasting lock on one of the tables; return None if there is none, or the database is SQLite.
+
+    A PostgreSQL client would wait for such a lock without a timeout, and `osp doctor` would hang.
+    """
     if not session.is_shared:
         return None
     from osprotocol._postgres.doctor import find_lasting_lock
@@ -134,18 +160,20 @@ def _check_database(session: Session) -> Iterator[Finding]:
 
 
 async def _check_audit_log(services: Services) -> list[Finding]:
-    broken = await services.audit_log.verify()
-    if broken is not None:
-        return [Finding("audit", "bad", f"record {broken} of the audit log was changed or removed")]
-    number, _ = await services.audit_log.head()
-    return [Finding("audit", "good", f"{number} records, none changed")]
+    altered_number = await services.audit_log.verify()
+    if altered_number is not None:
+        return [Finding("audit", "bad", f"record {altered_number} of the audit log was changed or removed")]
+    record_count, _ = await services.audit_log.head()
+    return [Finding("audit", "good", f"{record_count} records, none changed")]
 
 
 async def _check_notifications(services: Services) -> list[Finding]:
     """Report approvers who have no address."""
-    missing = await services.addresses.unreached_approvers()
-    if missing:
-        names = _abbreviated(["requests without approvers (*)" if one == EVERYBODY else one for one in missing])
+    unreachable = await services.addresses.unreached_approvers()
+    if unreachable:
+        names = _abbreviated(
+            ["requests without approvers (*)" if approver == EVERYBODY else approver for approver in unreachable]
+        )
         return [Finding("addresses", "note", f"no address for {names}; 'osp reach WHO mail=ADDRESS' adds one")]
     return []
 
@@ -159,29 +187,36 @@ async def _check_approvers(services: Services) -> list[Finding]:
 
 
 async def _check_guards(services: Services) -> list[Finding]:
-    """Report guards that exclude nobody. List only the oldest few of each kind."""
+    """Report the open requests whose guard has no effect. Only the oldest few problems of each kind are listed.
+
+    A guard is an option that excludes people from approving: ``four_eyes`` excludes those who started the run, and
+    ``not_by`` those that it names.
+    """
     problems = await services.open_requests.problems()
     findings = []
     for kind in ("four_eyes", "not_by"):
-        ids_by_text: dict[str, list[str]] = {}
+        request_ids_by_text: dict[str, list[str]] = {}
         for request_id, problem in problems:
             if problem.kind == kind:
-                ids_by_text.setdefault(problem.text, []).append(request_id)
-        groups = list(ids_by_text.items())
+                request_ids_by_text.setdefault(problem.text, []).append(request_id)
+        groups = list(request_ids_by_text.items())
         findings += [
-            Finding("guards", "note", f"{_abbreviated(ids)}: {clean(text)}") for text, ids in groups[:_MAX_LISTED]
+            Finding("guards", "note", f"{_abbreviated(request_ids)}: {clean(text)}")
+            for text, request_ids in groups[:_MAX_LISTED]
         ]
-        if rest := sum(len(ids) for _, ids in groups[_MAX_LISTED:]):
-            findings.append(Finding("guards", "note", f"and {rest} more requests like these"))
+        if unlisted_count := sum(len(request_ids) for _, request_ids in groups[_MAX_LISTED:]):
+            findings.append(Finding("guards", "note", f"and {unlisted_count} more requests like these"))
     return findings
 
 
 def _abbreviated(names: list[str]) -> str:
+    """Join the first few names with commas, and count the rest, as in "a, b, c, d, e and 3 more"."""
     more = f" and {len(names) - _MAX_LISTED} more" if len(names) > _MAX_LISTED else ""
     return ", ".join(map(clean, names[:_MAX_LISTED])) + more
 
 
 async def _check_workers(client: Client) -> list[Finding]:
+    """List the live workers, and report those with abandoned threads, which still execute steps that were given up."""
     alive = [worker for worker in await client.workers() if worker.status == "alive"]
     names = ", ".join(f"{worker.id} ({worker.runs} runs)" for worker in alive[:_MAX_LISTED])
     findings = [Finding("workers", "good" if alive else "note", f"{len(alive)} alive{f': {names}' if names else ''}")]
@@ -192,21 +227,24 @@ async def _check_workers(client: Client) -> list[Finding]:
     return findings
 
 
-async def _check_runs(client: Client, stuck: list[RunSnapshot]) -> list[Finding]:
-    """Count the unfinished runs, and add those that cannot continue to `stuck`."""
+async def _check_runs(client: Client, stuck_runs: list[RunSnapshot]) -> list[Finding]:
+    """Count the unfinished runs, and append those that are damaged or cannot continue to `stuck_runs`."""
     count_by_status = Counter[str]()
     async for run in client.runs(status=_UNFINISHED_STATUSES):
         count_by_status[run.status.value] += 1
+        # `run.stuck` is the reason why a run does not continue. A paused queue or workflow is deliberate, so it is no
+        # problem.
         if (run.stuck and not is_pause(run.stuck)) or run.damaged:
-            stuck.append(run)
+            stuck_runs.append(run)
     counts = ", ".join(f"{count} {status}" for status, count in count_by_status.items())
     findings = [Finding("runs", "good", f"{count_by_status.total()} unfinished{f': {counts}' if counts else ''}")]
-    if not stuck:
+    if not stuck_runs:
         findings.append(Finding("stuck", "good", "no stuck runs"))
     return findings
 
 
 async def _check_requests(client: Client) -> list[Finding]:
+    """Count the open requests by kind. The finding is a ``note`` if any run needs attention."""
     count_by_kind = Counter[str]()
     async for request in client.requests():
         count_by_kind[request.kind] += 1
@@ -215,36 +253,46 @@ async def _check_requests(client: Client) -> list[Finding]:
     return [Finding("requests", level, f"open: {summary}; 'osp inbox' lists them")]
 
 
-async def _check_incidents(services: Services, stuck: list[RunSnapshot]) -> list[Finding]:
-    survey = await take_survey(services.database, is_thorough=True)
-    incidents = find_incidents(survey)
-    return [*_incident_findings(incidents, stuck), *_healthy_findings(survey, incidents)]
+async def _check_incidents(services: Services, stuck_runs: list[RunSnapshot]) -> list[Finding]:
+    """Report the incidents and the healthy schedules and webhooks. Remove the explained runs from `stuck_runs`."""
+    health = await take_survey(services.database, is_thorough=True)
+    incidents = find_incidents(health)
+    return [*_incident_findings(incidents, stuck_runs), *_healthy_findings(health, incidents)]
 
 
-async def _check_unexplained(stuck: list[RunSnapshot]) -> list[Finding]:
-    """Report the runs that are damaged, or behind a slot that does not come free by itself."""
-    return [Finding("stuck", "bad", _describe_stuck(stuck))] if stuck else []
+async def _check_unexplained(stuck_runs: list[RunSnapshot]) -> list[Finding]:
+    """Report the stuck runs that no incident explains.
+
+    These runs are damaged, or wait for a slot of a limit that will not become free by itself.
+    """
+    return [Finding("stuck", "bad", _describe_stuck(stuck_runs))] if stuck_runs else []
 
 
-def _incident_findings(incidents: list[Incident], stuck: list[RunSnapshot]) -> Iterator[Finding]:
-    """Report each incident with the runs that it explains, and remove those from `stuck`."""
+def _incident_findings(incidents: list[Incident], stuck_runs: list[RunSnapshot]) -> Iterator[Finding]:
+    """Yield a finding for each incident and for its effects, and remove the runs that it explains from `stuck_runs`.
+
+    Only three kinds of incident explain why runs are stuck. Such an incident explains all stuck runs of its workflows,
+    except the damaged ones.
+    """
     for incident in incidents:
-        explained = incident.workflows if incident.kind in ("no-worker", "deadlock", "jammed") else ()
-        if own := [run for run in stuck if run.workflow in explained and not run.damaged]:
-            stuck[:] = [run for run in stuck if run.workflow not in explained or run.damaged]
-            yield Finding("stuck", "bad", f"{clean(incident.summary)}; {_describe_stuck(own)} {label_of(incident)}")
+        affected_workflows = incident.workflows if incident.kind in ("no-worker", "deadlock", "jammed") else ()
+        if explained_runs := [run for run in stuck_runs if run.workflow in affected_workflows and not run.damaged]:
+            stuck_runs[:] = [run for run in stuck_runs if run.workflow not in affected_workflows or run.damaged]
+            yield Finding(
+                "stuck", "bad", f"{clean(incident.summary)}; {_describe_stuck(explained_runs)} {label_of(incident)}"
+            )
         else:
             yield _finding_of(incident, line_of(incident))
         yield from (_finding_of(effect, f"as a result: {line_of(effect)}") for effect in incident.effects)
 
 
-def _healthy_findings(survey: Survey, incidents: list[Incident]) -> Iterator[Finding]:
+def _healthy_findings(health: Survey, incidents: list[Incident]) -> Iterator[Finding]:
     """Report the schedules and webhooks that have no incident."""
-    if survey.schedules and not any(one.warning for one in survey.schedules):
-        paused = sum(one.paused_at is not None for one in survey.schedules)
-        yield Finding("schedules", "good", f"{len(survey.schedules) - paused} on time, {paused} paused")
-    for webhook in survey.webhooks:
-        if not any((one.kind, one.subject) == ("webhook", webhook.name) for one in incidents):
+    if health.schedules and not any(schedule.warning for schedule in health.schedules):
+        paused_count = sum(schedule.paused_at is not None for schedule in health.schedules)
+        yield Finding("schedules", "good", f"{len(health.schedules) - paused_count} on time, {paused_count} paused")
+    for webhook in health.webhooks:
+        if not any((incident.kind, incident.subject) == ("webhook", webhook.name) for incident in incidents):
             yield Finding("webhook", "good", f"{clean(webhook.name)}: everything is delivered")
 
 
@@ -253,6 +301,7 @@ def _finding_of(incident: Incident, text: str) -> Finding:
 
 
 def _describe_stuck(runs: list[RunSnapshot]) -> str:
+    """Return the number of stuck runs, followed by the first few of them, grouped by reason."""
     ids_by_reason: dict[str | None, list[str]] = {}
     for run in runs[:_MAX_LISTED]:
         ids_by_reason.setdefault(run.stuck or run.damaged, []).append(run.id)

@@ -1,4 +1,8 @@
-"""`osp failures`: lists failed runs, grouped by cause."""
+"""`osp failures`, which lists failed runs grouped by cause.
+
+Each row is a `Failure`: the runs of one workflow that failed for the same reason. Users pass its id to ``osp list
+--failure`` or ``osp retry --failure``.
+"""
 
 from __future__ import annotations
 
@@ -29,15 +33,24 @@ async def failures(
     """
     since = ended_since or _DEFAULT_PERIOD
     async with session.connect() as client:
-        chosen = filter_of(workflow=workflow, label=label, **ended(None, since))
-        found = await engine_of(client).failures(chosen, COLUMNS)  # the client would take its time for a frozen one
-    session.write_list(found.items, ("FAILURE", "RUNS", "LAST", "WORKFLOW", "ERROR"), _row, "no failures")
-    if found.items and not session.json:
-        first = found.items[0]
-        retry = f"osp retry --failure {first.id} --ended-since {system.quote(clean(since))}"
+        run_filter = filter_of(workflow=workflow, label=label, **ended(None, since))
+        # Call the engine directly: the filter has real times, which `Client.failures` would convert as if they came
+        # from a test's frozen clock. `COLUMNS` is the number of time buckets in which each failure is counted.
+        report = await engine_of(client).failures(run_filter, COLUMNS)
+    session.write_list(report.items, ("FAILURE", "RUNS", "LAST", "WORKFLOW", "ERROR"), _row, "no failures")
+    if report.items and not session.json:
+        first_failure = report.items[0]
+        retry_command = f"osp retry --failure {first_failure.id} --ended-since {system.quote(clean(since))}"
+        # Warn about what a retry executes again before suggesting one.
         say(_prices.RETRY)
-        say(f"{found.runs} runs failed; to retry the {first.runs} of the first line: {retry}")
+        say(f"{report.runs} runs failed; to retry the {first_failure.runs} of the first line: {retry_command}")
 
 
-def _row(one: Failure) -> tuple[object, ...]:
-    return one.id, one.runs, when(one.last_at), one.workflow, short(f"{one.type}: {one.message}", _MAX_ERROR_CHARACTERS)
+def _row(failure: Failure) -> tuple[object, ...]:
+    return (
+        failure.id,
+        failure.runs,
+        when(failure.last_at),
+        failure.workflow,
+        short(f"{failure.type}: {failure.message}", _MAX_ERROR_CHARACTERS),
+    )

@@ -1,4 +1,9 @@
-"""Commands for the whole database: backup, move, prune, migrate, doctor."""
+"""The commands that maintain a whole database: `osp backup`, `move`, `prune`, `migrate` and `doctor`.
+
+This module validates the options and prints the results. The client does the work of a backup and of pruning,
+`_transfer` that of a move, `_postgres` that of a migration, and `doctor.py` has the checks. PostgreSQL support is
+optional, so its modules are imported only after `require_postgres` has checked for it.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +54,7 @@ async def move(
 
     address = parse_address(target)
     async with replace(session, url=str(source)).connect():
-        pass  # connecting migrates an older file, and releases the runs of dead workers
+        pass  # Connecting migrates an older file, and releases the runs of dead workers.
     count = await asyncio.to_thread(move_all, source, address)
     session.write(
         {"runs": count, "to": address.display_url}, f"{count} runs moved; set --db or OSP_URL to the new database"
@@ -74,14 +79,17 @@ async def prune(
     async with session.connect() as client:
         if is_bare_number(older_than):
             await _confirm_seconds(session, older_than.strip())
+        # Unlike the public `prune`, which returns only a count, this also reports the runs that remain.
         pruned = await client._prune(before, workflow, label or None, started)
     session.write(pruned if pruned.remaining else {"runs": pruned.runs}, f"{pruned.runs} runs deleted")
-    for left in () if session.json else pruned.remaining:
-        say(str(left))
+    for remaining in () if session.json else pruned.remaining:
+        say(str(remaining))
 
 
 async def _confirm_seconds(session: Session, number: str) -> None:
-    """Say that a number is taken for seconds, and in a terminal ask whether that was meant.
+    """Warn that an age without a unit means seconds, and in a terminal ask for confirmation.
+
+    A user who writes ``--older-than 30`` for 30 days would otherwise delete almost every ended run.
 
     Raises:
         CommandError: the answer is not yes.
@@ -90,6 +98,7 @@ async def _confirm_seconds(session: Session, number: str) -> None:
     if session.interactive:
         from osprotocol.cli.interactive.terminal import Terminal
 
+        # `fresh` discards what was typed before the question appeared. The answer is None if the input has ended.
         answer = await Terminal().ask(f"Delete the runs that ended over {number} seconds ago? [y/N] ", fresh=True)
         if (answer or "").strip().lower() not in ("y", "yes"):
             raise CommandError("nothing was deleted; add a unit to --older-than")
@@ -107,6 +116,7 @@ async def migrate(
 
     Workers and servers do this when they start, if their role is allowed to.
     """
+    # `is_shared` means that the database is PostgreSQL.
     if not session.is_shared:
         raise CommandError("choose a PostgreSQL database with --db; a database file is upgraded at the next start")
     require_postgres()
@@ -116,6 +126,7 @@ async def migrate(
 
     version = await asyncio.to_thread(migrate_and_grant, session.address or "", grant or [])
     with closing(IndexBuilder(parse_address(session.address or ""))) as indexes:
+        # Wait until all indexes are built. The builder prints its messages through `say`.
         await asyncio.to_thread(indexes.finish, say)
     session.write({"schemaVersion": version}, f"schema version {version}")
 

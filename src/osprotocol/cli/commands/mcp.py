@@ -1,4 +1,9 @@
-"""`osp mcp`: an MCP server on standard input and output."""
+"""`osp mcp`, a Model Context Protocol (MCP) server on standard input and output.
+
+An MCP client starts this process, and calls its workflows as tools. With a database and targets, the process is also
+the worker that executes the runs; with the URL of a server, it forwards the calls. The tools are defined in
+`server/agents/mcp.py`, and this module provides only the transport.
+"""
 
 from __future__ import annotations
 
@@ -40,22 +45,26 @@ async def mcp(session: Session, targets: Targets = None, queue: Queues = None, c
         raise CommandError("a server has its own workflows; leave out TARGET")
     if session.interactive:
         say("waiting for an MCP client, which should start this command itself; press Ctrl-C to stop")
+    # Do this before any user code is imported: whatever that code printed would corrupt the protocol.
     input_fd, output_fd = _reserve_stdio()
     targets = [] if session.is_remote else or_project(targets)
+    # This imports the targets. The result has the names of the workflows to execute, or is None for all.
     selected = load_selection(targets)
     queues = served_by(targets, selected, queue).queues
-    import_module("osprotocol.server.agents.mcp")  # before the worker starts: the import would block its runs
+    # Import this before the worker starts, because the slow import would block its runs.
+    import_module("osprotocol.server.agents.mcp")
     show_warnings()
     with Interrupts() as interrupts:
         async with session.connect(
             worker=bool(targets), create=True, concurrency=concurrency, selected=selected, queues=queues
         ) as client:
-            address = (session.address or "").rstrip("/") if session.is_remote else None
-            server_task = asyncio.create_task(_serve(client, address, input_fd, output_fd))
+            server_url = (session.address or "").rstrip("/") if session.is_remote else None
+            server_task = asyncio.create_task(_serve(client, server_url, input_fd, output_fd))
             interrupt_task = asyncio.create_task(interrupts.came.wait())
             try:
                 await asyncio.wait((server_task, interrupt_task), return_when=asyncio.FIRST_COMPLETED)
                 if server_task.done():
+                    # Raise the server's error, if it ended with one.
                     server_task.result()
             finally:
                 await cancel_all(server_task, interrupt_task)
@@ -65,7 +74,8 @@ async def mcp(session: Session, targets: Targets = None, queue: Queues = None, c
 def _reserve_stdio() -> tuple[int, int]:
     """Reserve standard input and output for the MCP client, and return their new descriptors.
 
-    Anything that workflows print goes to standard error instead.
+    Afterward, descriptor 0 reads from /dev/null and descriptor 1 writes to standard error, so workflows and the
+    programs that they start cannot disturb the protocol.
     """
     descriptors = os.dup(0), os.dup(1)
     null_fd = os.open(os.devnull, os.O_RDONLY)
@@ -75,23 +85,28 @@ def _reserve_stdio() -> tuple[int, int]:
     return descriptors
 
 
-async def _serve(client: Client, address: str | None, input_fd: int, output_fd: int) -> None:
-    """Serve MCP requests until the client closes the input."""
+async def _serve(client: Client, server_url: str | None, input_fd: int, output_fd: int) -> None:
+    """Serve MCP requests until the MCP client closes the input.
+
+    `server_url` is the address of the osprotocol server, or None if `client` is connected to a database.
+    """
     import anyio
     from mcp.server.stdio import stdio_server
 
     from osprotocol.server.agents.gateway import Gateway
     from osprotocol.server.agents.mcp import mcp_server
 
-    gateway = Gateway(client, "mcp", address)
+    gateway = Gateway(client, "mcp", server_url)
 
+    # `mcp_server` asks for the gateway of each request, through which the tools act. Here there is only one caller.
     def gateway_of(ctx: Any) -> Gateway:
         return gateway
 
     server, lines = mcp_server(gateway_of), _read_lines(input_fd)
     output = anyio.wrap_file(os.fdopen(output_fd, "w", encoding="utf-8"))
-    async with stdio_server(lines, output) as (received, sent):  # type: ignore[arg-type]
-        await server.run(received, sent, server.create_initialization_options())
+    # `stdio_server` expects a file as its input, but only iterates over the lines.
+    async with stdio_server(lines, output) as (read_stream, write_stream):  # type: ignore[arg-type]
+        await server.run(read_stream, write_stream, server.create_initialization_options())
 
 
 async def _read_lines(descriptor: int) -> AsyncIterator[str]:
@@ -106,8 +121,9 @@ async def _read_lines(descriptor: int) -> AsyncIterator[str]:
                 return
 
     threading.Thread(target=read, name="osp-mcp-input", daemon=True).start()
-    rest = b""
+    partial_line = b""
+    # An empty chunk is the end of the input.
     while chunk := await queue.get():
-        *complete, rest = (rest + chunk).split(b"\n")
-        for line in complete:
+        *complete_lines, partial_line = (partial_line + chunk).split(b"\n")
+        for line in complete_lines:
             yield line.decode("utf-8", "replace")

@@ -1,4 +1,7 @@
-"""`osp send`: sends a message to runs."""
+"""`osp send`, which delivers a message to runs that wait for it with `ctx.wait_for_message`.
+
+The message goes either to one run (``--run``), or to all runs that wait for its name and key (``--key``).
+"""
 
 from __future__ import annotations
 
@@ -39,6 +42,8 @@ async def send(
     """
     if (key is None) == (run is None):
         raise CommandError("use --key KEY, or --run RUN for a single run")
+    # `text_of` reads @FILE and standard input. With the empty schema, the value is JSON if it parses, and otherwise
+    # text.
     content = value_for(text_of(value), {}, "message")
     async with session.connect() as client:
         if run is not None:
@@ -46,7 +51,8 @@ async def send(
             count = int(await execution.send(name, content, id=id, by=by))
         else:
             count = await client.send(name, content, key=key or "", id=id, by=by)
-    runs = f"{count} {'run' if count == 1 else 'runs'} received the message"
+    received_text = f"{count} {'run' if count == 1 else 'runs'} received the message"
     session.write(
-        {"runs": count}, runs if count else "no run is waiting for it yet; runs that have started can still receive it"
+        {"runs": count},
+        received_text if count else "no run is waiting for it yet; runs that have started can still receive it",
     )

@@ -1,4 +1,7 @@
-"""The option ``--outgoing-proxy`` of the commands that call other systems."""
+"""The option ``--outgoing-proxy``, for networks that reach the internet only through an HTTP proxy.
+
+`osp serve`, `osp reach --test` and `osp webhook test` share it, because they call other systems.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,9 @@ ProxyUrl = Annotated[
 
 
 def proxy_of(url: str | None) -> OutgoingProxy | None:
-    """Return the proxy that the option names, with the exceptions of the environment.
+    """Return the proxy that the option names, or None if the option is missing or blank.
+
+    A URL without a scheme means ``http://``. The hosts in ``no_proxy`` or ``NO_PROXY`` bypass the proxy.
 
     Raises:
         InvalidOptionError: the URL is not valid.
@@ -30,5 +35,5 @@ def proxy_of(url: str | None) -> OutgoingProxy | None:
     from osprotocol.server.outbound.proxy import OutgoingProxy
 
     url = (url or "").strip()
-    exceptions = os.environ.get("no_proxy") or os.environ.get("NO_PROXY", "")
-    return OutgoingProxy(url if "://" in url else f"http://{url}", exceptions) if url else None
+    no_proxy_hosts = os.environ.get("no_proxy") or os.environ.get("NO_PROXY", "")
+    return OutgoingProxy(url if "://" in url else f"http://{url}", no_proxy_hosts) if url else None

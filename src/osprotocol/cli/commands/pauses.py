@@ -1,4 +1,8 @@
-"""Commands that pause and resume a whole queue or workflow."""
+"""The commands `osp queue pause`, `osp queue resume`, `osp workflow pause` and `osp workflow resume`.
+
+Such a pause holds all runs of a queue or workflow, including those that start later. `osp pause`, which is in
+`control.py`, pauses individual runs instead.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +22,10 @@ Name = Annotated[str, typer.Argument(metavar="NAME", help="As in 'osp queues'.")
 
 
 def _register(kind: PauseKind) -> None:
+    """Register the group `osp queue` or `osp workflow`, with its commands ``pause`` and ``resume``."""
     commands = group(kind, f"Pause or resume a whole {kind}.")
 
+    # Pauses the queue or workflow if `paused` is true, and otherwise resumes it.
     async def change(session: Session, name: str, paused: bool, reason: str | None, by: str | None) -> None:
         async with session.connect() as client:
             info = await set_paused(engine_of(client), kind, name, paused, reason, by)

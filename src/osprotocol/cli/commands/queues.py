@@ -1,4 +1,9 @@
-"""`osp queues`, and the line for an incident that it shares with `osp doctor`."""
+"""`osp queues`, which shows how many runs wait and execute for each workflow and queue.
+
+Each row is a `QueueHealth`. Below the table, the command lists the incidents that those figures reveal. An incident is
+one cause of work not happening, such as a workflow without a worker. `osp doctor` formats incidents with the same two
+functions, `line_of` and `label_of`.
+"""
 
 from __future__ import annotations
 
@@ -23,40 +28,56 @@ async def queues(session: Session) -> None:
     from osprotocol._services.incidents.survey import Survey
 
     async with session.connect() as client:
-        found = await engine_of(client).queues()
-    if any(lane.limited_steps for lane in found):
-        session.write_list(found, [*_COLUMNS.split(), "STEP-LIMITS"], _row_with_step_limits, "")
+        queue_healths = await engine_of(client).queues()
+    if any(health.limited_steps for health in queue_healths):
+        session.write_list(queue_healths, [*_COLUMNS.split(), "STEP-LIMITS"], _row_with_step_limits, "")
     else:
-        session.write_list(found, _COLUMNS.split(), _row, "no runs or workers yet")
-    for one in () if session.json else find_incidents(Survey(to_datetime(SystemClock().now()), found)):
-        say(line_of(one))
+        session.write_list(queue_healths, _COLUMNS.split(), _row, "no runs or workers yet")
+    # This health snapshot has only the queue figures, so it reveals only the incidents that follow from them.
+    for incident in () if session.json else find_incidents(Survey(to_datetime(SystemClock().now()), queue_healths)):
+        say(line_of(incident))
 
 
-def _row(one: QueueHealth) -> tuple[object, ...]:
+def _row(health: QueueHealth) -> tuple[object, ...]:
+    """Return the cells of one row, in the order of `_COLUMNS`."""
     return (
-        *(one.workflow, one.queue, one.ready, duration(one.oldest_wait_ms if one.ready else None), one.limited),
-        *(one.executing, one.retrying.runs if one.retrying else 0, one.stopped.runs if one.stopped else 0),
-        *(", ".join(pause.kind for pause in one.pauses), len(one.workers)),
-        *(one.completed_last_hour + one.failed_last_hour, duration(one.median_ms)),
+        *(
+            health.workflow,
+            health.queue,
+            health.ready,
+            duration(health.oldest_wait_ms if health.ready else None),
+            health.limited,
+        ),
+        *(
+            health.executing,
+            health.retrying.runs if health.retrying else 0,
+            health.stopped.runs if health.stopped else 0,
+        ),
+        *(", ".join(pause.kind for pause in health.pauses), len(health.workers)),
+        *(health.completed_last_hour + health.failed_last_hour, duration(health.median_ms)),
     )
 
 
-def _row_with_step_limits(lane: QueueHealth) -> tuple[object, ...]:
-    return *_row(lane), ", ".join(map(_limited_steps_text, lane.limited_steps))
+def _row_with_step_limits(health: QueueHealth) -> tuple[object, ...]:
+    return *_row(health), ", ".join(map(_limited_steps_text, health.limited_steps))
 
 
 def _limited_steps_text(waiting: LimitedSteps) -> str:
+    """Describe the steps that wait for one limit: the limit's name, their number, and why they wait."""
     until = "" if waiting.until is None else f" until {instant(waiting.until)}"
     return f"{waiting.limit}: {waiting.steps:,} ({waiting.reason}{until})"
 
 
 def line_of(incident: Incident) -> str:
-    """Redact as in a worker's log: these reports end up in tickets and in the logs of monitors."""
+    """Return an incident as one line, with its summary, detail, remedy, severity and age.
+
+    The detail is redacted as in a worker's log, because these reports end up in tickets and in the logs of monitors.
+    """
     detail = short(redact_text(incident.detail, fully=True), _DETAIL_CHARACTERS)
     return f"{clean(incident.summary)}{detail and ': '}{detail}; {clean(incident.remedy)} {label_of(incident)}"
 
 
 def label_of(incident: Incident) -> str:
-    """Return its severity and age, in parentheses."""
+    """Return an incident's severity and, if known, its age, in parentheses."""
     since = "" if incident.since is None else f", for {rough(so_far(incident.since))}"
     return f"({incident.severity}{since})"

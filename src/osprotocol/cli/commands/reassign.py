@@ -1,4 +1,8 @@
-"""`osp reassign`: transfers the open requests of one person to another."""
+"""`osp reassign`, which transfers the open requests of one person to another.
+
+An administrator uses it when a person has left and can no longer answer. It works on a database or through a server,
+and prints a result for each request.
+"""
 
 from __future__ import annotations
 
@@ -38,24 +42,33 @@ async def reassign(
     """
     async with session.connect() as client:
         if request is not None:
-            execution, found = await find(client, request)
-            request = (found or await only_open(execution, ("approval", "input"))).id
+            execution, named_request = await find(client, request)
+            # The argument may be a shortened id, or the id of a run. Replace it with the full id of the request.
+            request = (named_request or await only_open(execution, ("approval", "input"))).id
         results = await _reassign(client, old, new, request, reason)
-    for one in results:
-        text = f"{new} answers for {old}" if one.problem is None else f"not reassigned: {one.problem}"
-        session.write(one, f"{one.request_id}: {text}")
+    for result in results:
+        text = f"{new} answers for {old}" if result.problem is None else f"not reassigned: {result.problem}"
+        session.write(result, f"{result.request_id}: {text}")
     if not results:
         say(f"no open request is waiting for {old}")
-    if rejected := sum(one.outcome == "refused" for one in results):
-        problem = f"{rejected} of {len(results)} requests could not be reassigned; choose another person for them"
+    if rejected_count := sum(result.outcome == "refused" for result in results):
+        problem = f"{rejected_count} of {len(results)} requests could not be reassigned; choose another person for them"
         raise CommandError(problem, "not-reassigned", ExitCode.CONFLICT)
 
 
-async def _reassign(client: Client, old: str, new: str, request: str | None, reason: str | None) -> list[Reassignment]:
+async def _reassign(
+    client: Client, old: str, new: str, request_id: str | None, reason: str | None
+) -> list[Reassignment]:
+    """Reassign requests from the person `old` to the person `new`, and return a result for each request.
+
+    A `request_id` of None means all open requests that wait for `old`. `Engine` has no method for this, so the function
+    calls either the database's service or the server's route.
+    """
     engine = engine_of(client)
     if not isinstance(engine, HttpEngine):
-        return await services_of(client).reassignment.reassign(old, new, request, reason, by=client.person)
-    body = ReassignBody.model_validate({"from": old, "to": new, "requestId": request, "reason": reason})
+        return await services_of(client).reassignment.reassign(old, new, request_id, reason, by=client.person)
+    body = ReassignBody.model_validate({"from": old, "to": new, "requestId": request_id, "reason": reason})
     response = await engine.calls.post("/requests/reassign", body_of(body))
+    # This turns a malformed response into an `EngineError`.
     with as_promised():
-        return [load(Reassignment, one) for one in response["items"]]
+        return [load(Reassignment, item) for item in response["items"]]
