@@ -1,4 +1,12 @@
-"""`osp reach`: sets, lists and tests notification addresses."""
+"""`osp reach`, which sets, lists and tests the addresses where people get notifications.
+
+A `Reach` is the list of addresses of one owner: a user, a group, or ``*`` for the requests without approvers. Every
+address gets notifications about requests, and can also subscribe to the results of runs and to problems. `channels.py`
+parses the addresses.
+
+Without an owner, the command lists all owners. With an owner, it applies any changes, and then either prints the
+owner's addresses or, with ``--test``, sends a test notification to each.
+"""
 
 from __future__ import annotations
 
@@ -21,6 +29,7 @@ if TYPE_CHECKING:
     from osprotocol._services.services import Services
 
 _FLAG_BY_SUBSCRIPTION = {"results of runs": "--outcomes", "problems": "--problems"}
+"""The option that turns on each subscription, by the name that `_subscriptions` returns."""
 
 
 @command("reach")
@@ -66,23 +75,28 @@ async def reach(
     _check_flags(has_addresses=bool(addresses), outcomes=outcomes, problems=problems, remove=remove)
     async with session.services() as services:
         if who is None:
-            found = await services.addresses.all()
-            session.write_list(found, ("WHO", "ADDRESSES", "STATE"), _row, "no addresses; 'osp reach WHO mail=ADDRESS'")
+            all_reaches = await services.addresses.all()
+            session.write_list(
+                all_reaches, ("WHO", "ADDRESSES", "STATE"), _row, "no addresses; 'osp reach WHO mail=ADDRESS'"
+            )
             return ExitCode.SUCCESS
-        earlier = await services.addresses.get(who)
+        previous = await services.addresses.get(who)
         if addresses or remove:
             new_addresses = await read_addresses(services, addresses or (), outcomes=outcomes, problems=problems)
             await services.addresses.set(who, new_addresses, by=operating_system_user())
         elif problems:
             await _subscribe_to_problems(services, who)
         current = await services.addresses.get(who)
-        _report_ended_subscriptions(earlier, current)
+        _report_ended_subscriptions(previous, current)
         if test:
             return await _send_test(session, services, current, outgoing_proxy)
-    where = ", ".join(map(address_text, current.addresses))
-    what = listed(["notifications", *_subscriptions(current)])
+    addresses_text = ", ".join(map(address_text, current.addresses))
+    subscriptions_text = listed(["notifications", *_subscriptions(current)])
     session.write(
-        current, f"{current.owner} gets {what} at {where}" if where else f"{current.owner} gets no notifications"
+        current,
+        f"{current.owner} gets {subscriptions_text} at {addresses_text}"
+        if addresses_text
+        else f"{current.owner} gets no notifications",
     )
     if current.unconfirmed and not session.json:
         say(f"to vote in Slack, {current.owner} confirms {', '.join(current.unconfirmed)} at the first click there")
@@ -96,45 +110,61 @@ def _check_flags(*, has_addresses: bool, outcomes: bool, problems: bool, remove:
         raise CommandError("--remove and --problems cannot be used together")
 
 
-def _report_ended_subscriptions(earlier: Reach, current: Reach) -> None:
-    """New addresses replace the old ones together with their subscriptions, which is easy to overlook."""
-    ended = [name for name in _subscriptions(earlier) if name not in _subscriptions(current)]
+def _report_ended_subscriptions(previous: Reach, current: Reach) -> None:
+    """Warn if the change has ended a subscription.
+
+    New addresses replace the old ones together with their subscriptions, which is easy to overlook.
+    """
+    ended = [name for name in _subscriptions(previous) if name not in _subscriptions(current)]
     if ended and current.addresses:
         flags = " ".join(_FLAG_BY_SUBSCRIPTION[name] for name in ended)
         say(f"{current.owner} no longer gets {listed(ended)}; to keep them, repeat this command with {flags}")
 
 
-async def _subscribe_to_problems(services: Services, who: str) -> None:
-    current = (await services.addresses.get(who)).addresses
-    if not current:
-        raise CommandError(f"{who} has no address; add one: osp reach {system.quote(who)} mail=ADDRESS --problems")
-    subscribed = [one.model_copy(update={"problems": True}) for one in current]
-    await services.addresses.set(who, subscribed, by=operating_system_user())
+async def _subscribe_to_problems(services: Services, owner: str) -> None:
+    """Subscribe all existing addresses of an owner to problems."""
+    addresses = (await services.addresses.get(owner)).addresses
+    if not addresses:
+        raise CommandError(f"{owner} has no address; add one: osp reach {system.quote(owner)} mail=ADDRESS --problems")
+    subscribed = [address.model_copy(update={"problems": True}) for address in addresses]
+    await services.addresses.set(owner, subscribed, by=operating_system_user())
 
 
-def _subscriptions(found: Reach) -> list[str]:
-    """Return what some address gets besides requests."""
-    results, problems = any(one.outcomes for one in found.addresses), any(one.problems for one in found.addresses)
-    return ["results of runs"] * results + ["problems"] * problems
+def _subscriptions(owner_reach: Reach) -> list[str]:
+    """Return the names of the subscriptions that at least one of the owner's addresses has."""
+    has_results, has_problems = (
+        any(address.outcomes for address in owner_reach.addresses),
+        any(address.problems for address in owner_reach.addresses),
+    )
+    # Multiplying a list by a boolean keeps or drops its item.
+    return ["results of runs"] * has_results + ["problems"] * has_problems
 
 
-def _row(found: Reach) -> tuple[object, ...]:
-    problems = [f"{one.channel}: {one.problem}" for one in found.failing]
-    problems += [f"slack: {member} is not confirmed" for member in found.unconfirmed]
-    addresses = [address_text(one) + (" (with problems)" if one.problems else "") for one in found.addresses]
-    return found.owner, ", ".join(addresses), "; ".join(problems)
+def _row(owner_reach: Reach) -> tuple[object, ...]:
+    problems = [f"{failure.channel}: {failure.problem}" for failure in owner_reach.failing]
+    problems += [f"slack: {member} is not confirmed" for member in owner_reach.unconfirmed]
+    addresses = [
+        address_text(address) + (" (with problems)" if address.problems else "") for address in owner_reach.addresses
+    ]
+    return owner_reach.owner, ", ".join(addresses), "; ".join(problems)
 
 
-async def _send_test(session: Session, services: Services, found: Reach, proxy_url: str | None) -> ExitCode:
+async def _send_test(session: Session, services: Services, owner_reach: Reach, proxy_url: str | None) -> ExitCode:
+    """Send a test notification to each of an owner's addresses, and print the results.
+
+    The channels come from the environment of this process, not from the server. The exit code is `FAILED` if a
+    notification fails or the owner has no address.
+    """
     from osprotocol._store.callback_urls import ADDRESS_SETTING
     from osprotocol.server.channels.channels import Channels
 
     channels = Channels(channel_settings(), services, proxy=proxy_of(proxy_url))
+    # Links in a notification lead to the address that `osp serve` stored last, or else to its default address.
     channels.address = await services.settings.get(ADDRESS_SETTING) or "http://127.0.0.1:8321"
-    results = await channels.test(found.addresses)
-    session.write_list(results, ("CHANNEL", "ADDRESS", "RESULT"), _test_row, f"{found.owner} has no addresses")
-    return ExitCode.SUCCESS if results and all(one.ok for one in results) else ExitCode.FAILED
+    results = await channels.test(owner_reach.addresses)
+    session.write_list(results, ("CHANNEL", "ADDRESS", "RESULT"), _test_row, f"{owner_reach.owner} has no addresses")
+    return ExitCode.SUCCESS if results and all(result.ok for result in results) else ExitCode.FAILED
 
 
-def _test_row(one: ReachTest) -> tuple[object, ...]:
-    return one.channel, one.to, one.problem or "sent"
+def _test_row(result: ReachTest) -> tuple[object, ...]:
+    return result.channel, result.to, result.problem or "sent"

@@ -1,4 +1,9 @@
-"""Commands for receivers, which accept webhooks from other services: add, list, remove."""
+"""The commands `osp receiver add`, `list` and `remove`.
+
+A receiver is an endpoint of `osp serve`, at ``/webhooks/NAME``, that accepts signed webhooks from another service. Each
+webhook either becomes a message to waiting runs or starts a run. These commands only edit the receivers in the
+database, so they reject the URL of a server. Outgoing webhooks are in `webhooks.py`.
+"""
 
 from __future__ import annotations
 
@@ -63,21 +68,27 @@ async def receiver_add(
     scheme = scheme.lower()
     if (key is None) == (start is None):
         raise CommandError("use --key PATH to send messages, or --start WORKFLOW to start runs")
+    # --start is either the name of a workflow, or a target such as flow.py:publish, which is imported to find the name.
     workflow = load_workflow(start).name if start is not None and (":" in start or start.endswith(".py")) else start
     secret = "" if sys.stdin is None else read_stdin_line().strip()
     if not secret:
         raise CommandError(f"the secret is missing; pass it on standard input: cat FILE | osp receiver add {name} ...")
     if scheme == "standard":
+        # This raises if the secret is not a valid Standard Webhooks secret.
         key_of(secret)
-    added = Receiver(name, scheme, secret, key, workflow)
+    receiver = Receiver(name, scheme, secret, key, workflow)
+    # With `alternative=None`, the error for a server's URL suggests only --db.
     async with session.services(create=True, alternative=None) as services:
-        await services.receivers.set(added, by=operating_system_user())
+        await services.receivers.set(receiver, by=operating_system_user())
         path = await _webhooks_path(services)
-    session.write(_public_fields(added), f"{path}/{name} {_action_text(added)}")
+    session.write(_public_fields(receiver), f"{path}/{name} {_action_text(receiver)}")
 
 
 async def _webhooks_path(services: Services) -> str:
-    """Return the path of all receivers, under the public URL of the server that started last."""
+    """Return the URL path below which all receivers are, such as ``/osp/webhooks``.
+
+    The prefix comes from the public URL of the server that started last, and is empty if that URL has no path.
+    """
     from osprotocol._store.callback_urls import ADDRESS_SETTING
 
     return f"{urlsplit(await services.settings.get(ADDRESS_SETTING) or '').path}/webhooks"
@@ -99,14 +110,15 @@ def _action_text(receiver: Receiver) -> str:
 async def receiver_list(session: Session) -> None:
     """List receivers, without their secrets."""
     async with session.services(alternative=None) as services:
-        found, path = await services.receivers.all(), await _webhooks_path(services)
+        all_receivers, path = await services.receivers.all(), await _webhooks_path(services)
     if session.json:
-        session.write_list([_public_fields(one) for one in found], (), lambda one: (), "")
+        # With --json, `write_list` ignores its last three arguments, which describe the table.
+        session.write_list([_public_fields(receiver) for receiver in all_receivers], (), lambda receiver: (), "")
         return
     session.write_list(
-        found,
+        all_receivers,
         ("RECEIVER", "ADDRESS", "SCHEME", "ACTION"),
-        lambda one: (one.name, f"{path}/{one.name}", one.scheme, _action_text(one)),
+        lambda receiver: (receiver.name, f"{path}/{receiver.name}", receiver.scheme, _action_text(receiver)),
         "no receivers; 'osp receiver add' adds one",
     )
 

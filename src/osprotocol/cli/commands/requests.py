@@ -1,4 +1,13 @@
-"""Commands that list and answer requests: inbox, approve, reject, respond, delegate."""
+"""The commands that list and answer requests: `osp inbox`, `approve`, `reject`, `respond` and `delegate`.
+
+A request is a run's question to a person. Its kind is ``approval``, ``input``, or ``attention`` if the engine is in
+doubt. An interrupt is a request that comes from a LangGraph ``interrupt()``; it can be approved or rejected as well as
+answered with a value.
+
+The answering commands take the id of a request or of a run. For a run's id, `find` returns no request, and the command
+means the run's only open request of a suitable kind. Other command modules import the options `By` and `Reason` from
+here.
+"""
 
 from __future__ import annotations
 
@@ -78,24 +87,43 @@ async def inbox(
     async with session.connect() as client:
         run_id = (await client.get(run)).id if run is not None else None
         requests = await all_requests(client, open=not closed, person=person, kind=kind, run_id=run_id)
-    mark = readers_mark()
-    requests = [one for one in requests if (not workflow or one.workflow in workflow) and has_words(one, text, mark)]
+    # The search matches numbers as they are displayed, with the decimal mark of the terminal's locale.
+    decimal_mark = readers_mark()
+    requests = [
+        request
+        for request in requests
+        if (not workflow or request.workflow in workflow) and has_words(request, text, decimal_mark)
+    ]
     titles = ("REQUEST", "KIND", "WORKFLOW", "PROMPT", "WHO", "ASKED", "OUTCOME" if closed else "EXPIRES", "STARTED BY")
     empty_text = "no closed requests" if closed else "no open requests"
     session.write_list(requests, titles, lambda request: _row(request, closed), empty_text)
 
 
 def _row(request: Request, closed: bool) -> tuple[object, ...]:
-    who = ", ".join(now_asked(request))
+    approvers = ", ".join(now_asked(request))
     if request.required_approvals > 1:
-        who = f"{who or 'anyone'} ({approvals_of(request)}/{request.required_approvals})"
-    end = request.status if closed else when(request.expires_at)
-    by = [starters_text(request.started_by)] if on_terminal() else []  # scripts rely on the columns in a pipe
-    return request.id, request.kind, request.workflow, _prompt_text(request), who, when(request.opened_at), end, *by
+        approvers = f"{approvers or 'anyone'} ({approvals_of(request)}/{request.required_approvals})"
+    outcome_or_expiry = request.status if closed else when(request.expires_at)
+    # Only a terminal gets the column STARTED BY, because scripts rely on the columns in a pipe.
+    starter_cells = [starters_text(request.started_by)] if on_terminal() else []
+    return (
+        request.id,
+        request.kind,
+        request.workflow,
+        _prompt_text(request),
+        approvers,
+        when(request.opened_at),
+        outcome_or_expiry,
+        *starter_cells,
+    )
 
 
 def _prompt_text(request: Request) -> str:
-    """Return a request's prompt, followed by its changes or by the payload facts that the prompt lacks."""
+    """Return a request's prompt for the inbox, with details in parentheses.
+
+    The details are the request's message, followed by the changes that approvers made. If there are no changes, the
+    values of the payload that the prompt does not mention take their place.
+    """
     facts = [] if request.kind == "attention" else facts_in(request.payload, request.prompt, readers_mark())
     details = ", ".join(f"{name}: {text}" if name else text for name, text in facts)
     if changes := changes_of(request):
@@ -127,17 +155,18 @@ async def approve(
     A graph's interrupt() returns True.
     """
     async with session.connect() as client:
-        execution, found = await find(client, request)
-        changed = None
+        execution, open_request = await find(client, request)
+        edited_payload = None
         if value:
-            found = found or await only_open(execution, ("approval",))
-            if is_interrupt(found):
+            open_request = open_request or await only_open(execution, ("approval",))
+            if is_interrupt(open_request):
                 raise CommandError(
-                    f"--value: approve answers an interrupt with True; use: osp respond {found.id} VALUE"
+                    f"--value: approve answers an interrupt with True; use: osp respond {open_request.id} VALUE"
                 )
-            changed = changed_payload(value, found, seen)
-        request_id = found.id if found else None
-        answered = await execution.approve(reason, value=changed, request_id=request_id, by=by, seen=seen)
+            # --value may change single fields, so it is applied to the request's current payload.
+            edited_payload = changed_payload(value, open_request, seen)
+        request_id = open_request.id if open_request else None
+        answered = await execution.approve(reason, value=edited_payload, request_id=request_id, by=by, seen=seen)
         await _write_receipt(session, client, answered)
 
 
@@ -148,8 +177,10 @@ async def reject(session: Session, request: RequestId, reason: Reason = None, by
     A graph's interrupt() returns False.
     """
     async with session.connect() as client:
-        execution, found = await find(client, request)
-        answered = await execution.reject(reason, request_id=found.id if found else None, by=by, seen=seen)
+        execution, named_request = await find(client, request)
+        answered = await execution.reject(
+            reason, request_id=named_request.id if named_request else None, by=by, seen=seen
+        )
         await _write_receipt(session, client, answered)
 
 
@@ -166,8 +197,8 @@ async def delegate(
     You can still answer it until that person does.
     """
     async with session.connect() as client:
-        execution, found = await find(client, request)
-        delegated = await execution.delegate(to, reason, request_id=found.id if found else None, by=by)
+        execution, named_request = await find(client, request)
+        delegated = await execution.delegate(to, reason, request_id=named_request.id if named_request else None, by=by)
         session.write(delegated, f"{delegated.id}: {to} can answer for {by or client.person}")
 
 
@@ -191,31 +222,46 @@ async def respond(
     for an undo, or with {"action": "skip", "value": ...} for an interrupted step.
     """
     async with session.connect() as client:
-        execution, found = await find(client, request)
-        target = found or await only_open(execution, ("input", "attention"), value)
+        execution, named_request = await find(client, request)
+        open_request = named_request or await only_open(execution, ("input", "attention"), value)
         try:
-            answer = await _read_answer(session, target, value)
+            answer = await _read_answer(session, open_request, value)
         except InputEndedError:
             raise CommandError("no answer; the request stays open") from None
-        others = await _with_same_mismatch(client, target) if alike else []
+        similar_requests = await _with_same_mismatch(client, open_request) if alike else []
+        # With "alike", each run also accepts the same edit at its other positions.
         if alike and answer in ("accept", {"action": "accept"}):
             answer = {"action": "accept", "alike": True}
-        await _write_receipt(session, client, await execution.respond(answer, request_id=target.id, by=by, seen=seen))
-        for other in others:
-            with suppress(RequestClosedError):  # another person answered it in the meantime
-                await _write_receipt(session, client, await other.respond(answer, by=by))
+        await _write_receipt(
+            session, client, await execution.respond(answer, request_id=open_request.id, by=by, seen=seen)
+        )
+        for similar_request in similar_requests:
+            with suppress(RequestClosedError):  # Another person may have answered it in the meantime.
+                await _write_receipt(session, client, await similar_request.respond(answer, by=by))
 
 
 async def _with_same_mismatch(client: Client, request: Request) -> list[Request]:
     """Return the other open attention requests about the same mismatch between code and journal."""
     if _mismatch_of(request) is None:
         raise CommandError(f"--alike: request {request.id} is not about changed code; answer it without --alike")
-    found = await all_requests(client, kind="attention")
-    return [one for one in found if one.id != request.id and _mismatch_of(one) == _mismatch_of(request)]
+    attention_requests = await all_requests(client, kind="attention")
+    return [
+        other for other in attention_requests if other.id != request.id and _mismatch_of(other) == _mismatch_of(request)
+    ]
 
 
 def _mismatch_of(request: Request) -> tuple[object, ...] | None:
-    from osprotocol._runtime.stored.events import (  # only --alike needs the runtime
+    """Return a value that is equal for requests about the same mismatch between code and journal.
+
+    Return None if the request is not about a mismatch. `_runtime/calls/mismatch.py` builds the payload, in which
+    ``key`` is the position, ``recorded`` describes the call in the journal, and ``asked`` the call that the code makes.
+    Requests of one workflow are about the same mismatch in these cases:
+
+    - They name the same ``edit`` of the code, at any position.
+    - They are about a crash, a renamed field or a skipped answer, and have the same two descriptions.
+    - They have the same position and the same two descriptions.
+    """
+    from osprotocol._runtime.stored.events import (  # Only --alike needs the runtime.
         ACCEPTED_CRASH,
         ACCEPTED_RENAME,
         SKIPPED_ANSWER,
@@ -230,19 +276,24 @@ def _mismatch_of(request: Request) -> tuple[object, ...] | None:
         ACCEPTED_CRASH,
         ACCEPTED_RENAME,
         SKIPPED_ANSWER,
-    ):  # it is not about one call
+    ):  # These are not about a single call, so the position does not matter.
         return request.workflow, details.get("recorded"), details.get("asked")
     return request.workflow, details.get("key"), details.get("recorded"), details.get("asked")
 
 
 async def only_open(execution: Execution[Any], kinds: tuple[str, ...], answer: str | None = None) -> Request:
-    """Return the run's only open request of these kinds. Raise if there is none, or more than one."""
+    """Return the run's only open request of the given kinds. Raise an error if there is none, or more than one.
+
+    `answer` matters if the run is also held because its database was restored from a backup. The answer ``retry`` then
+    selects that hold's request, and any other answer selects the other requests.
+    """
     matching = open_requests_for(execution.requests, kinds)
     if "attention" in kinds:
-        meant = request_ids_meant_by(answer, {one.id: one.payload for one in matching})
-        matching = [one for one in matching if one.id in meant]
+        meant_ids = request_ids_meant_by(answer, {request.id: request.payload for request in matching})
+        matching = [request for request in matching if request.id in meant_ids]
     if not matching:
         error = RequestNotFoundError(execution.id, "", kinds[0])
+        # If the run was retried or forked, the error also names the run that continues it.
         error._addition = await note_from_snapshots(engine_of(execution), execution.snapshot)
         raise error
     if len(matching) > 1:
@@ -251,12 +302,21 @@ async def only_open(execution: Execution[Any], kinds: tuple[str, ...], answer: s
 
 
 async def _read_answer(session: Session, request: Request, argument: str | None) -> Any:
+    """Return the answer to a request: the parsed VALUE argument, or else what the user enters at a prompt.
+
+    Raises:
+        CommandError: there is no argument, and no terminal to prompt on.
+        InputEndedError: the input ended at a prompt.
+    """
     if argument is not None:
         text = text_of(argument)
         value = value_for(text, request.schema_ or {}, "answer")
-        is_typed = session.interactive and text == argument  # not read from a file
-        is_unclear = is_untyped_interrupt(request) and request.status == "open" and is_refusal(value)
-        return await ask_what_is_meant(Terminal(), value) if is_typed and is_unclear else value
+        # The text differs from the argument if it was read from a file or from standard input.
+        was_entered_by_hand = session.interactive and text == argument
+        # An interrupt without a schema takes "no" as text, which is truthy in the graph's code. A person who has typed
+        # such a refusal is asked whether False was meant.
+        is_ambiguous = is_untyped_interrupt(request) and request.status == "open" and is_refusal(value)
+        return await ask_what_is_meant(Terminal(), value) if was_entered_by_hand and is_ambiguous else value
     if not session.interactive:
         raise CommandError(f"no answer to {short(request.prompt)!r}; use: osp respond {request.id} VALUE")
     say(clean(request.prompt, lines=True))
@@ -265,12 +325,21 @@ async def _read_answer(session: Session, request: Request, argument: str | None)
 
 
 def _say_what_interrupt_got(request: Request) -> None:
+    """Report the boolean that ``interrupt()`` returns, or warn if it returns a refusal as text.
+
+    Nothing is printed for other requests.
+    """
     if is_interrupt(request) and isinstance(request.answer, bool):
         say(f"interrupt() returns {request.answer}")
     warn_of_refusal(request)
 
 
 async def _write_receipt(session: Session, client: Client, request: Request) -> None:
+    """Print the state of a request that has just been answered.
+
+    An approval stays open if it needs more votes. If the request is closed but its run cannot continue, for example
+    because no worker is running, the reason is printed too.
+    """
     if not session.json and (changes := changes_of(request)):
         say(clean(f"changed: {summary(changes)}"))
     if not session.json and (message := lasting_message(request)):
@@ -283,6 +352,6 @@ async def _write_receipt(session: Session, client: Client, request: Request) -> 
         write(f"{request.id} recorded; {tally(approvals_of(request), request.required_approvals)}, still open")
     else:
         write(f"{request.id} {request.status}")
-        stuck = (await client.get(request.run_id)).snapshot.stuck
-        if stuck:
-            say(clean(stuck))
+        stuck_reason = (await client.get(request.run_id)).snapshot.stuck
+        if stuck_reason:
+            say(clean(stuck_reason))

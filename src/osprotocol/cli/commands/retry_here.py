@@ -1,4 +1,9 @@
-"""`osp retry RUN --run TARGET`: retries a run, and executes the retry in this process."""
+"""`osp retry RUN --run TARGET`, which retries a run and executes the retry in this process.
+
+A plain `osp retry` only creates the new run, and leaves it to a worker. With ``--run``, `control.py` calls
+`retry_here`, which imports the target (the module or file with the workflow) and hands the retry to `Foreground`. That
+class makes this process a worker, unless the URL is a server's, and displays the run until it ends.
+"""
 
 from __future__ import annotations
 
@@ -24,66 +29,78 @@ from osprotocol.workflow import Workflow, known_workflows
 async def retry_here(session: Session, run_id: str, target: str, *, again: bool, by: str | None) -> int:
     """Retry a run and follow the retry, as `osp run` follows a new run. Return the exit code.
 
-    If the run has an unfinished retry, this continues that one, so an interrupted command can be repeated.
+    If the run already has an unfinished retry, that retry is continued, so an interrupted command can be repeated. With
+    `again`, a new retry starts in any case.
     """
-    # Without a worker, which would begin to execute other runs even if this one cannot be retried.
+    # First connect without a worker, which would begin to execute other runs even if this run cannot be retried.
     async with session.connect() as client:
-        old = (await client.get(run_id)).snapshot
-        unfinished = None if again else await _unfinished_retry(client, old)
-        old_log_by_run = {} if unfinished is None else {unfinished: await last_log_number(await client.get(unfinished))}
-    _check_unsuccessful(session, old, target)
-    workflow = await _workflow_of(session, old, target)
+        original = (await client.get(run_id)).snapshot
+        unfinished_retry_id = None if again else await _unfinished_retry(client, original)
+        # The log lines that an unfinished retry has already written are not printed again.
+        old_log_by_run = (
+            {}
+            if unfinished_retry_id is None
+            else {unfinished_retry_id: await last_log_number(await client.get(unfinished_retry_id))}
+        )
+    _check_unsuccessful(session, original, target)
+    workflow = await _workflow_of(session, original, target)
 
+    # `Foreground.follow` calls this with its own client, once it has connected.
     async def begin(client: Client) -> Execution[Any]:
-        if unfinished is not None:
-            execution, sagas = await client.get(unfinished, workflow), ""
+        if unfinished_retry_id is not None:
+            execution, saga_warning = await client.get(unfinished_retry_id, workflow), ""
         else:
-            source = await client.get(old.id, workflow)
+            source = await client.get(original.id, workflow)
             execution = await source.retry(again=again, by=by)
-            sagas = await saga_clause(source, execution.id)
+            # This is a warning that the retry repeats the sagas that were rolled back, or "" if there is nothing to
+            # report.
+            saga_warning = await saga_clause(source, execution.id)
         if not session.json:
-            verb = "started" if unfinished is None else "continuing"
-            say(f"{verb} run {execution.id}, a retry of {old.id}" + (f"; {sagas}" if sagas else ""))
+            verb = "started" if unfinished_retry_id is None else "continuing"
+            say(f"{verb} run {execution.id}, a retry of {original.id}" + (f"; {saga_warning}" if saga_warning else ""))
         return execution
 
-    queues = frozenset((DEFAULT_QUEUE, old.queue or workflow.queue))
+    queues = frozenset((DEFAULT_QUEUE, original.queue or workflow.queue))
     foreground = Foreground(session, target, workflow, queues, is_repeatable=not again, old_log_by_run=old_log_by_run)
     return await foreground.follow(begin)
 
 
 async def _unfinished_retry(client: Client, run: RunSnapshot) -> str | None:
-    """Return the id of a run's newest successor if that is a retry which has not ended."""
+    """Return the id of a run's newest successor if that is a retry that has not ended; otherwise None."""
     if run.successor is None:
         return None
     try:
         successor = (await client.get(run.successor)).snapshot
-    except RunNotFoundError:  # it was deleted, which the retry reports
+    except RunNotFoundError:  # The successor was deleted. The attempt to retry will report that.
         return None
     is_retry = successor.origin is not None and successor.origin.kind == "retry"
     return successor.id if is_retry and not successor.status.is_final else None
 
 
 def _check_unsuccessful(session: Session, run: RunSnapshot, target: str) -> None:
+    """Raise `InvalidTransitionError` unless the run has failed or was cancelled."""
     if run.status in (RunStatus.FAILED, RunStatus.CANCELLED):
         return
     advice = ""
     if not run.status.is_final and not session.is_remote:
-        worker = f"{session.command_prefix} worker {system.quote(target)}"
-        advice = f"it is {run.status.value}; if it was interrupted, repeat its 'osp run', or continue it with: {worker}"
+        worker_command = f"{session.command_prefix} worker {system.quote(target)}"
+        advice = f"it is {run.status.value}; if it was interrupted, repeat its 'osp run', or continue it with: {worker_command}"
     raise InvalidTransitionError(run.id, "retry", run.status.value, advice)
 
 
 async def _workflow_of(session: Session, run: RunSnapshot, target: str) -> Workflow[..., Any]:
-    """Import the target, and return the run's workflow.
+    """Return the run's workflow from the target, which is imported unless the server knows it by name.
 
     Raises:
-        CommandError: the target does not have it.
+        CommandError: the target does not have the workflow.
     """
     if session.is_remote:
-        found = [(await find_target(session, target))[0]]
+        # `find_target` returns the workflow and its input schema.
+        candidates = [(await find_target(session, target))[0]]
     else:
-        found = [*load_workflows([target]), *known_workflows().values()]  # a worker executes all that is imported
-    for workflow in found:
+        # A worker executes every imported workflow, not only those that the target names.
+        candidates = [*load_workflows([target]), *known_workflows().values()]
+    for workflow in candidates:
         if workflow.name == run.workflow:
             return workflow
     raise CommandError(

@@ -1,4 +1,15 @@
-"""`osp run`: starts a run and follows it."""
+"""`osp run`, which starts a run and by default follows it until it ends.
+
+The command finds the workflow that the target names, builds the run's options and input, and then takes one of three
+paths:
+
+- With ``--each``, `run_each.py` starts a run for each line of a file.
+- With ``--detach``, `_detach` starts the run and prints its id.
+- Otherwise `Foreground` (`cli/interactive/foreground.py`) displays the run's progress and prompts for answers. It also
+  makes this process a worker, unless the URL is a server's.
+
+`schedules.py` and `retry_here.py` reuse `find_target`, and `schedules.py` also reuses `input_from`.
+"""
 
 from __future__ import annotations
 
@@ -35,14 +46,20 @@ from osprotocol.workflow import Workflow, known_queues, served_workflow
 
 
 class _Start(NamedTuple):
-    """The run that the command line asks for."""
+    """The run that the command line asks for, before it is started.
+
+    Attributes:
+        target: the TARGET argument as the user typed it, for hints.
+        workflow: the workflow, with the options of the command line applied.
+        arguments: the positional and keyword arguments for the workflow.
+    """
 
     target: str
     workflow: Workflow[..., Any]
     arguments: Arguments
 
     async def send(self, client: Client) -> Execution[Any]:
-        """Start it."""
+        """Start the run on a client, and return its handle."""
         args, kwargs = self.arguments
         return await client.start(self.workflow, *args, **kwargs)
 
@@ -119,7 +136,8 @@ async def run(
     workflow, schema = await find_target(session, target)
     attempt_timeout = _timeout_of(timeout, on_timeout)
     queues = chosen_queues(queue, "--queue") if queue else None
-    only_starts = detach or each is not None or session.is_remote
+    # In these cases, another process executes the run.
+    executes_elsewhere = detach or each is not None or session.is_remote
     options = RunOptions(
         timeout=attempt_timeout,
         retry=retry(retries) if retries else None,
@@ -127,17 +145,20 @@ async def run(
         idempotency_key=key,
         start_at=None if at is None else start_time(at, "--at"),
         expires=None if expires is None else start_time(expires, "--expires"),
-        queue=_queue_of_run(workflow, queues, only_starts=only_starts),
+        queue=_queue_of_run(workflow, queues, executes_elsewhere=executes_elsewhere),
     )
     scripted_answers = Answers(answers) if answers is not None else None
     workflow = workflow.with_options(options)
     words = words or []
     if each is not None:
         return await start_each(session, workflow, each, words, target)
-    start = _Start(target, workflow, await input_from(session, workflow, schema, words))
+    # In a terminal, this prompts for any missing input.
+    new_run = _Start(target, workflow, await input_from(session, workflow, schema, words))
     if detach:
-        return await _detach(session, start)
-    return await _continue_or_start(Foreground(session, target, workflow, queues, scripted_answers, wait, quiet), start)
+        return await _detach(session, new_run)
+    return await _continue_or_start(
+        Foreground(session, target, workflow, queues, scripted_answers, wait, quiet), new_run
+    )
 
 
 def _timeout_of(timeout: str | None, on_timeout: str) -> Timeout | None:
@@ -147,33 +168,56 @@ def _timeout_of(timeout: str | None, on_timeout: str) -> Timeout | None:
     return Timeout(ms=duration(timeout, "--timeout"), on_timeout=action) if timeout else None  # type: ignore[arg-type]
 
 
-async def _continue_or_start(foreground: Foreground, start: _Start) -> int:
-    """Follow an interrupted run with the same input if the user wants that, and otherwise start the run."""
+async def _continue_or_start(foreground: Foreground, new_run: _Start) -> int:
+    """Start the run and follow it, unless the user chooses to continue an interrupted run. Return the exit code.
+
+    If an earlier `osp run` with the same input was interrupted, a user at a terminal has three choices: to start a new
+    run beside it, to cancel it and restart, or to continue it. A run with an idempotency key needs no question, because
+    starting it again returns the existing run.
+    """
     session = foreground.session
-    has_key = start.workflow.run_options.idempotency_key is not None
+    has_key = new_run.workflow.run_options.idempotency_key is not None
     is_attended = session.interactive and not foreground.quiet and foreground.answers is None
-    may_ask = is_attended and not has_key and not session.is_remote  # a server's runs are never interrupted
+    # A server's runs are never interrupted by the end of this command, because the server's workers execute them.
+    may_ask = is_attended and not has_key and not session.is_remote
+    # `is_repeatable` means that the same command line would find this run again.
     foreground = replace(foreground, is_repeatable=may_ask or has_key)
-    interrupted = await ask_about_interrupted(session, start.workflow, start.arguments) if may_ask else None
+    interrupted = await ask_about_interrupted(session, new_run.workflow, new_run.arguments) if may_ask else None
     if interrupted is None or interrupted.choice is Choice.NEW:
-        return await foreground.follow(start.send)
+        return await foreground.follow(new_run.send)
+    # The log lines that the interrupted run has already written are not printed again.
     foreground = replace(foreground, old_log_by_run={interrupted.run_id: interrupted.log_number})
     if interrupted.choice is Choice.RESTART:
-        return await foreground.follow(start.send, replaces=interrupted.run_id)
-    return await foreground.follow(lambda client: client.get(interrupted.run_id, start.workflow))
+        return await foreground.follow(new_run.send, replaces=interrupted.run_id)
+    return await foreground.follow(lambda client: client.get(interrupted.run_id, new_run.workflow))
 
 
-def _queue_of_run(workflow: Workflow[..., Any], queues: frozenset[str] | None, *, only_starts: bool) -> str | None:
-    """Return the queue that ``--queue`` gives the run. If this process executes runs, only an undeclared one does."""
-    if queues and not only_starts:
+def _queue_of_run(
+    workflow: Workflow[..., Any], queues: frozenset[str] | None, *, executes_elsewhere: bool
+) -> str | None:
+    """Return the queue that ``--queue`` assigns to the run, or None to keep the workflow's own queue.
+
+    If another process executes the run, the option simply names the run's queue. Otherwise it names the queues that
+    this process serves. The run then keeps its workflow's queue if that is among them. If not, it goes to the named
+    queue that is neither the default queue nor declared by a workflow, if there is one.
+
+    Raises:
+        CommandError: more than one queue qualifies.
+    """
+    if queues and not executes_elsewhere:
         queues = None if workflow.queue in queues else queues - {DEFAULT_QUEUE, *known_queues()}
     if queues and len(queues) > 1:
         raise CommandError(f"--queue: a run is in one queue, not in {' and '.join(sorted(queues))}")
+    # At most one queue is left, and `min` takes it out of the set.
     return min(queues or (), default=None)
 
 
 async def find_target(session: Session, target: str) -> tuple[Workflow[..., Any], dict[str, Any] | None]:
-    """Return the workflow that a target names, and its input schema."""
+    """Return the workflow that a target names, and the JSON Schema of its input; None if it takes no input.
+
+    With a server, the target is first looked up as the name of one of the server's workflows. A target of the form
+    ``module:workflow`` or ``file.py`` that the server does not know is imported, as it is without a server.
+    """
     if session.is_remote:
         async with session.connect() as client:
             for info in client.workflows():
@@ -189,34 +233,39 @@ async def input_from(
     session: Session, workflow: Workflow[..., Any], schema: dict[str, Any] | None, words: list[str]
 ) -> Arguments:
     """Return the workflow's arguments from the command line. In an interactive session, prompt for missing ones."""
-    what = f"input of workflow {workflow.name!r}"
+    subject = f"input of workflow {workflow.name!r}"
     if schema is None:
         if words:
             raise CommandError(f"workflow {workflow.name!r} takes no input, but got {words[0]!r}", "input")
         return (), {}
-    value = input_of(words, schema, what)
+    value = input_of(words, schema, subject)
     if not words and schema.get("required") and not session.interactive:
-        raise CommandError(f"{what} is missing; use {wanted(schema)}", "input")
+        raise CommandError(f"{subject} is missing; use {wanted(schema)}", "input")
     if session.interactive:
         try:
             value = await ask_missing(Terminal(), named_by_shape(value, schema), schema, schema)
         except InputEndedError:
-            raise CommandError(f"{what} is missing", "input") from None
+            raise CommandError(f"{subject} is missing", "input") from None
     return workflow.parameters.read(value)
 
 
-async def _detach(session: Session, start: _Start) -> int:
+async def _detach(session: Session, new_run: _Start) -> int:
+    """Start the run and print its id, without executing or following it.
+
+    A hint follows if the idempotency key found a run that had already ended, if the run's queue or workflow is paused,
+    or if no running worker can execute the run.
+    """
     async with session.connect(create=True) as client:
         began_at = real_now()
-        snapshot = (await start.send(client)).snapshot
+        snapshot = (await new_run.send(client)).snapshot
     session.write(snapshot, snapshot.id)
     if had_ended(snapshot, began_at) and not session.json:
-        say(Hints(session.command_prefix, start.target, session.is_remote).ended_earlier(snapshot))
+        say(Hints(session.command_prefix, new_run.target, session.is_remote).ended_earlier(snapshot))
     elif is_pause(snapshot.stuck):
         say(clean(snapshot.stuck))
     elif snapshot.stuck and not session.is_remote:
         problem, options = "has this workflow", ""
-        if (queue := start.workflow.run_options.queue or start.workflow.queue) != DEFAULT_QUEUE:
+        if (queue := new_run.workflow.run_options.queue or new_run.workflow.queue) != DEFAULT_QUEUE:
             problem, options = f"serves queue {queue!r}", f" --queue {queue}"
-        say(f"no running worker {problem}; start one with: osp worker {system.quote(clean(start.target))}{options}")
+        say(f"no running worker {problem}; start one with: osp worker {system.quote(clean(new_run.target))}{options}")
     return ExitCode.SUCCESS

@@ -1,4 +1,12 @@
-"""Commands that inspect runs: list, show, logs, events."""
+"""The commands that inspect runs: `osp list`, `show`, `logs` and `events`.
+
+This module reads the data; `cli/show/` formats the text of `osp show`. The output depends on where it goes: a terminal
+gets tables and summaries, a pipe gets stable tab-separated columns, and ``--json`` gets the wire format. Other command
+modules import the shared options and `find`, `ended` and `all_requests` from here.
+
+A value over 64 KiB is stored apart from its record. The record then has only a preview and a `LargeValue` reference,
+with which `Execution.read_value` reads the whole value.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +38,7 @@ from osprotocol.cli.output import (
     write,
     write_value,
 )
-from osprotocol.cli.output import write_facts as write_facts  # releases had it here
+from osprotocol.cli.output import write_facts as write_facts  # Old releases only: they had it here.
 from osprotocol.cli.registry import RunFilter, command
 from osprotocol.cli.session import Session
 from osprotocol.cli.show.request import write_request
@@ -87,6 +95,8 @@ async def list_runs(
 ) -> None:
     """List runs, newest first."""
     if since:
+        # `chosen` is a dict of arguments for `filter_of`. `cli/registry.py` has filled it from --status, --workflow,
+        # --label and --text.
         chosen["started_after"] = moment(since, "--since")
     chosen.update(ended(failure, ended_since), arguments=arguments)
     async with session.connect() as client:
@@ -95,7 +105,7 @@ async def list_runs(
         run_filter = filter_of(**chosen)
         runs, has_more = await _fetch_runs(client, run_filter, None if everything else limit)
         hides_children = has_more and _is_overview(session, run_filter) and any(run.parent_id for run in runs)
-        if hides_children:  # they would crowd out their parents
+        if hides_children:  # The list is cut off and has child runs, which would crowd out their parents.
             runs, has_more = await _fetch_runs(client, replace(run_filter, children=False), limit)
     _write_runs(session, runs, is_search=bool(arguments))
     if session.json:
@@ -109,14 +119,19 @@ async def list_runs(
 
 
 def _is_overview(session: Session, run_filter: Filter) -> bool:
-    """Return whether a person, not a script, lists runs without looking for particular ones."""
+    """Return whether a person at a terminal lists runs with no filter other than ``--since``."""
     is_unfiltered = replace(run_filter, started_after=None) == filter_of()
     return is_unfiltered and on_terminal() and not session.json
 
 
 def _write_runs(session: Session, runs: Sequence[RunSnapshot], *, is_search: bool) -> None:
+    """Print runs as a table or as JSON lines. `is_search` means that ``--arguments`` was given.
+
+    A terminal gets the columns TITLE and ARGUMENTS only if some run has a value for them. A pipe always gets TITLE, and
+    gets ARGUMENTS only for a search, because scripts rely on the number of columns.
+    """
     has_titles = not on_terminal() or any(map(own_title, runs))
-    has_excerpts = is_search or (on_terminal() and any(run.excerpt for run in runs))  # scripts count columns
+    has_excerpts = is_search or (on_terminal() and any(run.excerpt for run in runs))
 
     def row(run: RunSnapshot) -> tuple[object, ...]:
         progress = progress_text(run.progress).strip()
@@ -124,6 +139,7 @@ def _write_runs(session: Session, runs: Sequence[RunSnapshot], *, is_search: boo
             error = short(error_line(run.retrying.error.type, run.retrying.error.message))
             progress = f"{progress} {error}; {next_try_of(run, real_now())}".strip()
         cells = run.id, run.workflow, state_text(run), progress, when(run.created_at)
+        # Multiplying a list by a boolean keeps or drops the optional cell.
         return (*cells, *[own_title(run)] * has_titles, *[short(run.excerpt or "", _EXCERPT_CHARACTERS)] * has_excerpts)
 
     columns = (
@@ -145,11 +161,13 @@ def ended(failure: str | None, since: str | None) -> dict[str, Any]:
 
 
 async def _fetch_runs(client: Client, run_filter: Filter, limit: int | None) -> tuple[list[RunSnapshot], bool]:
+    """Return up to `limit` matching runs, newest first, and whether more exist. A limit of None means all."""
     runs: list[RunSnapshot] = []
     cursor: str | None = None
     while True:
         size = limits.PAGE_SIZE if limit is None else min(limit - len(runs), limits.PAGE_SIZE)
-        # Not `client.runs`, which would take these real times for frozen ones.
+        # Call the engine directly: the filter has real times, which `client.runs` would convert as if they came from a
+        # test's frozen clock.
         page = await engine_of(client).list_runs(run_filter, size, cursor)
         runs += page.items
         cursor = page.next_cursor
@@ -173,6 +191,7 @@ async def find(client: Client, id: str) -> tuple[Execution[Any], Request | None]
     except RunNotFoundError:
         try:
             return await client.find_request(id)
+        # If the id is not a request's either, the original `RunNotFoundError` is raised again.
         except RequestNotFoundError:
             pass
         raise
@@ -207,38 +226,53 @@ async def show(
             return
         engine = engine_of(client)
         if value is not None:
-            found = await _full_value(engine, execution, value)
-            write(to_json(found)) if session.json else write_value(found)
+            full_value = await _full_value(engine, execution, value)
+            write(to_json(full_value)) if session.json else write_value(full_value)
             return
         run = execution.snapshot
+        # `execution.steps` also loads results of up to 1 MiB, as JSON needs. `engine.steps` returns only their
+        # previews.
         steps = await (execution.steps() if session.json else engine.steps(execution.id))
-        run_input, large_input, chapter = await _chapter_input(engine, run)
-        result, large = await _shown_result(session, execution) if run.status is RunStatus.COMPLETED else (None, None)
+        run_input, large_input, chapter_text = await _chapter_input(engine, run)
+        result, large_result = (
+            await _shown_result(session, execution) if run.status is RunStatus.COMPLETED else (None, None)
+        )
         if session.json:
             children = (await client.runs(parent=run.id, limit=limits.PAGE_SIZE)).items
-            parts: dict[str, Sequence[Wire]] = {"requests": execution.requests, "steps": steps, "children": children}
-            lists = {name: [item.to_wire() for item in items] for name, items in parts.items()}
-            sizes = {"inputLarge": large_input and large_input.to_wire(), "large": large and large.to_wire()}
-            write(to_json({**run.to_wire(), "input": run_input, "result": result, **sizes, **lists}))
+            records_by_field: dict[str, Sequence[Wire]] = {
+                "requests": execution.requests,
+                "steps": steps,
+                "children": children,
+            }
+            list_fields = {name: [item.to_wire() for item in items] for name, items in records_by_field.items()}
+            large_value_fields = {
+                "inputLarge": large_input and large_input.to_wire(),
+                "large": large_result and large_result.to_wire(),
+            }
+            write(to_json({**run.to_wire(), "input": run_input, "result": result, **large_value_fields, **list_fields}))
             return
         requests = execution.requests
-        started = await read_started_runs(engine, run, steps)
-    shown = ShownRun(run, run_input, large_input, chapter, requests, steps, started, result, large)
+        started_runs = await read_started_runs(engine, run, steps)
+    shown = ShownRun(run, run_input, large_input, chapter_text, requests, steps, started_runs, result, large_result)
     write_run(shown, is_brief=on_terminal() and not everything)
 
 
-async def _show_request(session: Session, execution: Execution[Any], request: Request, value: str | None) -> None:
-    if value is not None:
-        found = await _full_answer(execution, request, value)
-        write(to_json(found)) if session.json else write_value(found)
+async def _show_request(session: Session, execution: Execution[Any], request: Request, value_name: str | None) -> None:
+    """Print a request, or only its full answer if ``--value`` gives a `value_name`."""
+    if value_name is not None:
+        answer = await _full_answer(execution, request, value_name)
+        write(to_json(answer)) if session.json else write_value(answer)
     else:
         write(to_json(request)) if session.json else write_request(request)
 
 
 async def _shown_result(session: Session, execution: Execution[Any]) -> tuple[Any, LargeValue | None]:
-    """Return the result of a completed run or its preview, and its large-value reference."""
+    """Return the result of a completed run as `osp show` prints it, and its `LargeValue` reference or None.
+
+    A large result is replaced by its preview, except that ``--json`` gets results of up to 1 MiB in full.
+    """
     if execution._value is None:
-        await execution.result  # raises the reason why the result is missing
+        await execution.result  # This raises an error that says why the result is missing.
     result, large = preview(execution._value)
     if session.json and large is not None and large.size <= MAX_INLINE_BYTES:
         result = await execution.read_value(large)
@@ -257,17 +291,23 @@ async def _full_answer(execution: Execution[Any], request: Request, name: str) -
 
 
 async def _chapter_input(engine: Engine, run: RunSnapshot) -> tuple[Any, LargeValue | None, str | None]:
-    """Return the current chapter's input, its large-value reference, and a description unless it is the first one."""
-    found = await engine.read_events(run.id, run.chapter_event - 1, 1)
-    if not found:
+    """Return the input of the run's current chapter, its `LargeValue` reference, and a description of the chapter.
+
+    The reference is None for a small input, and the description is None for the first chapter. All three are None if
+    the chapter's first event, which holds the input, cannot be found.
+    """
+    # `chapter_event` is the number of the chapter's first event. Read one event after the number before it.
+    first_events = await engine.read_events(run.id, run.chapter_event - 1, 1)
+    if not first_events:
         return None, None, None
-    first = await engine.whole(found[0])
-    chapter = f"{first.name}, began {instant(first.at)}" if run.chapter_event > 1 else None
-    return (first.data or {}).get("input"), first.large, chapter
+    # `whole` replaces a preview with the value, if that has at most 1 MiB.
+    first_event = await engine.whole(first_events[0])
+    chapter_text = f"{first_event.name}, began {instant(first_event.at)}" if run.chapter_event > 1 else None
+    return (first_event.data or {}).get("input"), first_event.large, chapter_text
 
 
 async def _full_value(engine: Engine, execution: Execution[Any], name: str) -> Any:
-    """Return the full input or result of a run, or the full result of a step, however large it is.
+    """Return a value of a run in full, however large it is. `name` is ``input``, ``result`` or the key of a step.
 
     Raises:
         CommandError: the run has no such value.
@@ -278,7 +318,7 @@ async def _full_value(engine: Engine, execution: Execution[Any], name: str) -> A
         return await execution.result
     value, large, _ = await _chapter_input(engine, execution.snapshot)
     if name != "input":
-        step = next((one for one in await engine.steps(execution.id) if one.key == name), None)
+        step = next((candidate for candidate in await engine.steps(execution.id) if candidate.key == name), None)
         if step is None:
             advice = f"use input, result, or a key from 'osp show {execution.id}'"
             raise CommandError(f"--value: run {execution.id} has no value {name!r}; {advice}")
@@ -298,22 +338,26 @@ async def logs(
 ) -> None:
     """Print the log of a run. With --follow, also the text that running steps send."""
     async with session.connect() as client, AsyncExitStack() as stack:
-        execution, text = await client.get(run), LiveText()
+        execution, live_text = await client.get(run), LiveText()
         follow_task = None
         if follow and not session.json and not execution.status.is_final:
-            follow_task = asyncio.create_task(text.follow(execution))
+            # This task prints the text that running steps stream, while the loop below polls the log.
+            follow_task = asyncio.create_task(live_text.follow(execution))
             stack.push_async_callback(cancel_all, follow_task)
-        number = 0
+        last_line_number = 0
         if tail is not None:
-            newest = await execution.read_logs(limit=-tail)
-            number = newest[0].number - 1 if newest else 0
+            # A negative limit reads that many lines from the end of the log.
+            tail_lines = await execution.read_logs(limit=-tail)
+            last_line_number = tail_lines[0].number - 1 if tail_lines else 0
         while True:
-            has_ended = execution.status.is_final  # checked before reading, so that no line is missed
-            while lines := await execution.read_logs(after=number):
-                text.pause()
+            # Check the status before reading, so that no line written just before the end is missed.
+            has_ended = execution.status.is_final
+            while lines := await execution.read_logs(after=last_line_number):
+                # End any unfinished line of streamed text, so that the log lines start on a new line.
+                live_text.pause()
                 for line in lines:
                     write(to_json(line) if session.json else log_text(line))
-                number = lines[-1].number
+                last_line_number = lines[-1].number
             if has_ended or not follow:
                 break
             await asyncio.sleep(_POLL_INTERVAL_S)
@@ -343,21 +387,23 @@ async def events(
         if follow:
             async for event in engine.events(run_id, after):
                 await _write_event(session, engine, event, with_run=run is None)
-        while not follow and (found := await engine.read_events(run_id, after, limits.PAGE_SIZE)):
-            for event in found:
+        while not follow and (page := await engine.read_events(run_id, after, limits.PAGE_SIZE)):
+            for event in page:
                 await _write_event(session, engine, event, with_run=run is None)
-            after = found[-1].cursor if run is None else found[-1].number
+            # A `number` orders the events of one run, and a `cursor` those of all runs.
+            after = page[-1].cursor if run is None else page[-1].number
 
 
 async def _write_event(session: Session, engine: Engine, event: Event, *, with_run: bool) -> None:
+    """Print an event as one line. With `with_run`, the line has the run's id and the cursor instead of the number."""
     if session.json:
         write(to_json(await engine.whole(event)))
         return
     data = "" if event.data is None else short(to_json(event.data), 100)
-    parts = [event.run_id] if with_run else []
-    parts += [f"{event.cursor if with_run else event.number}", instant(event.at), event.type]
-    parts += [event.key or "", event.name or "", event.status.value if event.status else "", data]
+    cells = [event.run_id] if with_run else []
+    cells += [f"{event.cursor if with_run else event.number}", instant(event.at), event.type]
+    cells += [event.key or "", event.name or "", event.status.value if event.status else "", data]
     if on_terminal():
-        write("  ".join(clean(part) for part in parts if part))
+        write("  ".join(clean(cell) for cell in cells if cell))
     else:
-        write("\t".join(clean(part) for part in parts))
+        write("\t".join(clean(cell) for cell in cells))

@@ -1,4 +1,9 @@
-"""Commands for schedules: add, list, show, pause, resume, delete, trigger, backfill."""
+"""The commands of `osp schedule`: add, list, show, pause, resume, delete, trigger and backfill.
+
+A schedule is stored in the database, and a worker starts a run at each tick, which is a time at which the schedule's
+rule is due. ``trigger`` and ``backfill`` start runs themselves. That needs the workflow's options, so without a server
+they take a target: the module or file to import.
+"""
 
 from __future__ import annotations
 
@@ -96,9 +101,12 @@ async def schedule_add(
     async with session.connect(create=True) as client:
         run = client.create_run(workflow, *args, **kwargs)
         schedule = await client.schedule(name, rule, run, zone=zone, overlap=overlap.lower(), by=by)  # type: ignore[arg-type]
-        alive = [one for one in await client.workers() if one.status == "alive"]
+        live_workers = [worker for worker in await client.workers() if worker.status == "alive"]
     session.write(schedule.info, f"{name} starts {schedule.info.workflow} {_next_run_text(schedule.info)}")
-    if not session.json and not any(queue in one.queues if queue else workflow.name in one.workflows for one in alive):
+    # Suggest a worker if no live one serves the queue or, without --queue, has the workflow.
+    if not session.json and not any(
+        queue in worker.queues if queue else workflow.name in worker.workflows for worker in live_workers
+    ):
         options = "" if (queue or workflow.queue) == DEFAULT_QUEUE else f" --queue {queue or workflow.queue}"
         say(f"to start and execute its runs, start a worker: osp worker {system.quote(clean(target))}{options}")
 
@@ -107,9 +115,9 @@ async def schedule_add(
 async def schedule_list(session: Session) -> None:
     """List schedules by name."""
     async with session.connect() as client:
-        found = [schedule.info for schedule in await client.schedules()]
+        schedule_infos = [schedule.info for schedule in await client.schedules()]
     titles = ("SCHEDULE", "WORKFLOW", "RULE", "ZONE", "NEXT", "LAST RUN")
-    session.write_list(found, titles, _row, "no schedules; 'osp schedule add' adds one")
+    session.write_list(schedule_infos, titles, _row, "no schedules; 'osp schedule add' adds one")
 
 
 def _row(info: ScheduleInfo) -> tuple[object, ...]:
@@ -120,6 +128,7 @@ def _row(info: ScheduleInfo) -> tuple[object, ...]:
 
 
 def _next_run_text(info: ScheduleInfo) -> str:
+    """Return when the schedule starts its next run, as the end of the sentence "NAME starts WORKFLOW ..."."""
     if info.paused_at:
         return "when it is resumed"
     return (
@@ -184,6 +193,10 @@ async def schedule_delete(session: Session, name: Name, by: By = None) -> None:
 
 
 async def _change(session: Session, name: str, new_state: str, by: str | None) -> None:
+    """Pause, resume or delete a schedule, and print the result.
+
+    `new_state` is ``paused``, ``resumed`` or ``deleted``. It selects the action, and is also the word that is printed.
+    """
     async with session.connect() as client:
         schedule = await _find(client, name)
         action_by_state: dict[str, Any] = {
@@ -193,16 +206,23 @@ async def _change(session: Session, name: str, new_state: str, by: str | None) -
         }
         await action_by_state[new_state](by=by)
     session.write(schedule.info, f"{name} {new_state}")
+    # A declared schedule comes from `schedule=` in the decorator of its workflow.
     if new_state == "deleted" and schedule.info.is_declared and not session.json:
         say("a worker whose code declares it will store it again; remove schedule= from the decorator, or pause it")
 
 
 @asynccontextmanager
-async def _schedule_with_code(session: Session, name: str, target: str | None, words: str) -> AsyncIterator[Schedule]:
-    """Yield a schedule whose runs this process or the server can start, which needs the workflow's options.
+async def _schedule_with_code(
+    session: Session, name: str, target: str | None, subcommand: str
+) -> AsyncIterator[Schedule]:
+    """Import the target, connect, and yield the schedule to a block that starts its runs.
+
+    Starting a run needs the workflow's options, so the block raises `UnknownWorkflowError` if neither this process nor
+    the server has the workflow.
 
     Raises:
-        CommandError: the workflow is not loaded. The advice repeats the `words` of the command.
+        CommandError: the workflow is not loaded. The message suggests repeating `subcommand`, such as "trigger
+            nightly", with a target.
     """
     if target is not None and not session.is_remote:
         load_workflows([target])
@@ -211,8 +231,9 @@ async def _schedule_with_code(session: Session, name: str, target: str | None, w
             yield await _find(client, name)
         except UnknownWorkflowError as error:
             if session.is_remote:
-                raise CommandError(str(error), error.code) from None  # a target would not help
-            advice = f"add its module or file: osp schedule {words} FILE.py:{error.name}"
+                # A target would not help, because the server is what lacks the workflow.
+                raise CommandError(str(error), error.code) from None
+            advice = f"add its module or file: osp schedule {subcommand} FILE.py:{error.name}"
             raise CommandError(f"workflow {error.name!r} is not loaded; {advice}", error.code) from None
 
 
@@ -246,11 +267,12 @@ async def schedule_backfill(
     """
     async with _schedule_with_code(session, name, target, f"backfill {name} ...") as schedule:
         zone = zone_named(schedule.info.zone)
-        first, last = moment(start, "--from", zone), moment(end or "0s", "--to", zone)
-        ids = await schedule.backfill(first, last, by=by)
+        # `moment` reads a duration as that long ago, so "0s" is now.
+        start_at, end_at = moment(start, "--from", zone), moment(end or "0s", "--to", zone)
+        run_ids = await schedule.backfill(start_at, end_at, by=by)
     if session.json:
-        write(to_json(RunIds(run_ids=tuple(ids))))
+        write(to_json(RunIds(run_ids=tuple(run_ids))))
         return
-    for run_id in ids:
+    for run_id in run_ids:
         write(run_id)
-    say(f"{len(ids)} runs of {clean(name)}")
+    say(f"{len(run_ids)} runs of {clean(name)}")

@@ -1,4 +1,9 @@
-"""`osp serve`: runs a worker, the HTTP API and the console in one process."""
+"""`osp serve`, which runs the HTTP API, the console and a worker in one process.
+
+`serve` validates the options, imports the targets (the modules or files with workflows) and connects to the database.
+Without a target, the process is not a worker. `_serve` then starts the HTTP server of `server/serve.py`, and waits for
+a stop signal. `ConfigurableCommand` lets an ``OSP_`` variable set each option.
+"""
 
 from __future__ import annotations
 
@@ -130,10 +135,14 @@ async def serve(
         )
     grace_s, retention = duration(grace, "--grace").total_seconds(), read_keep(keep)
     targets = or_project(targets)
+    # With --reload, this process only watches the source files. It runs the same command line in a child process, for
+    # which `is_supervised` is true.
     if reload and not is_supervised():
         return supervise(targets)
+    # Make all threads share one heap. This must happen before any thread starts.
     share_memory()
-    raise_descriptor_limit()  # also without a worker, since each connection takes a descriptor
+    raise_descriptor_limit()  # This is needed even without a worker, because each connection takes a descriptor.
+    # This imports the targets. The result has the names of the workflows to execute, or is None for all.
     selected = load_selection(targets)
     served = served_by(targets, selected, queue)
     worker_options: dict[str, Any] = {"concurrency": concurrency, "grace": grace_s, "selected": selected}
@@ -141,10 +150,13 @@ async def serve(
     if path is not None and not path.exists():
         from osprotocol.server.start_checks import check_host_without_people
 
-        check_host_without_people(settings, path)  # before creating a database that nobody could use
+        # A host other than loopback requires a user, and a new database has none. Fail before creating a database that
+        # nobody could use.
+        check_host_without_people(settings, path)
     _log_to_stderr(requests=access_log)
     with Interrupts(grace_s) as interrupts:
         async with session.connect(worker=bool(targets), create=True, queues=served.queues, **worker_options) as client:
+            # Some workflows are in queues that this worker does not serve.
             if served.left_out and not session.json:
                 say(served.notice)
             await _serve(
@@ -163,31 +175,42 @@ async def _serve(
     retention: timedelta | None,
     log_format: Format,
 ) -> None:
+    """Start the HTTP server, print its address, and wait for a stop signal.
+
+    Meanwhile, ended runs are pruned according to `retention`, the value of ``--keep``. A sign-in link is created only
+    if the server listens on a loopback address.
+    """
     from osprotocol._http.address import is_loopback
     from osprotocol.server.serve import address_of, serving
 
-    async with serving(client, services, settings) as bound, pruning(client, retention):
-        address = address_of(bound)
-        link = await _sign_in_link(services, address) if is_loopback(bound.host) else None
+    # `serving` yields the settings with the port that was actually bound, which matters for --port 0.
+    async with serving(client, services, settings) as bound_settings, pruning(client, retention):
+        address = address_of(bound_settings)
+        link = await _sign_in_link(services, address) if is_loopback(bound_settings.host) else None
         if session.json:
             write(
                 to_json({"address": address, "signIn": link, "workflows": workflow_names, "database": session.location})
             )
         else:
-            tell = say if log_format == Format.JSON else write
-            tell(f"serving {address}" + (f", executing runs of {', '.join(workflow_names)}" if workflow_names else ""))
-            if link is not None and log_format == Format.JSON:  # a log is kept and shared, and the link is a secret
+            # `say` follows the log format, whereas `write` prints plain text on standard output.
+            announce = say if log_format == Format.JSON else write
+            announce(
+                f"serving {address}" + (f", executing runs of {', '.join(workflow_names)}" if workflow_names else "")
+            )
+            # The link is a secret, so it must not appear in a log, which is kept and shared.
+            if link is not None and log_format == Format.JSON:
                 name = system.quote(operating_system_user())
                 say(f"to sign in, get a link: osp user link {name} --address {address}")
             elif link is not None:
                 write(f"sign in as {operating_system_user()} (once, within 10 minutes): {link}")
             say(f"database {session.location}")
             if settings.channels:
-                say(f"sending notifications by {', '.join(one.name for one in settings.channels)}")
+                say(f"sending notifications by {', '.join(channel.name for channel in settings.channels)}")
             say("press Ctrl-C to stop")
         sys.stdout.flush()
         await interrupts.wait_for_stop(quiet=session.json)
-        embedded_engine_of(client).shutdown.begin()  # drain steps and HTTP requests concurrently
+        # Begin the worker's shutdown before the server stops, so that steps and HTTP requests drain concurrently.
+        embedded_engine_of(client).shutdown.begin()
 
 
 async def _sign_in_link(services: Services, address: str) -> str | None:
@@ -195,24 +218,28 @@ async def _sign_in_link(services: Services, address: str) -> str | None:
 
     If the database has no users yet, add that user first, with every role.
     """
-    me = operating_system_user()
+    user_name = operating_system_user()
     if not await services.users.all():
-        await services.users.add(me, ROLES, by=me)
-        say(f"added the first user, {me}, with the roles {', '.join(ROLES)}")
-    user = await services.users.find(me)
+        await services.users.add(user_name, ROLES, by=user_name)
+        say(f"added the first user, {user_name}, with the roles {', '.join(ROLES)}")
+    user = await services.users.find(user_name)
     if user is None or user.disabled:
         say(f"sign in with a password, or with a link from 'osp user link NAME --address {address}'")
         return None
     expires_at = to_datetime(SystemClock().now()) + _LINK_LIFETIME
-    return f"{address}/sign-in?code={quote(await services.links.create_sign_in(user.name, expires_at, by=me))}"
+    return f"{address}/sign-in?code={quote(await services.links.create_sign_in(user.name, expires_at, by=user_name))}"
 
 
 def _log_to_stderr(*, requests: bool) -> None:
     """Log problems to standard error, and each HTTP request if `requests`. The middleware omits query strings."""
     handler = show_warnings()
-    handler.setLevel(logging.NOTSET)  # the loggers filter by level
-    access = logging.INFO if requests else logging.WARNING
-    level_by_logger = {"osprotocol.access": access, "osprotocol.server": logging.WARNING, "uvicorn": logging.WARNING}
+    handler.setLevel(logging.NOTSET)  # The handler passes every record, and each logger filters by its own level.
+    access_level = logging.INFO if requests else logging.WARNING
+    level_by_logger = {
+        "osprotocol.access": access_level,
+        "osprotocol.server": logging.WARNING,
+        "uvicorn": logging.WARNING,
+    }
     for name, level in level_by_logger.items():
         logger = logging.getLogger(name)
         logger.setLevel(level)

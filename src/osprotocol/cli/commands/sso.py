@@ -1,4 +1,9 @@
-"""The single sign-on options of `osp serve`: OpenID Connect and authenticating proxies."""
+"""The single sign-on options of `osp serve`, and their conversion to server settings.
+
+People can sign in through an OpenID Connect provider (``--sso``), or through a reverse proxy that authenticates them
+and passes their name in a header (``--proxy-user``). With either, ``--sso-role`` maps their groups to roles. `serve.py`
+declares its parameters with the types here, and passes their values to `sso_settings`.
+"""
 
 from __future__ import annotations
 
@@ -66,7 +71,7 @@ def sso_settings(
     proxy_groups: str | None,
     proxy_from: list[str] | None,
 ) -> dict[str, Any]:
-    """Convert these options to fields of `ServerSettings`.
+    """Return the keyword arguments of `ServerSettings` for the options, which have the same names as the parameters.
 
     Raises:
         CommandError: an option requires another one, or the client secret is missing.
@@ -75,30 +80,34 @@ def sso_settings(
 
     if proxy_user is None and proxy_groups is not None:
         raise CommandError("--proxy-groups needs --proxy-user")
-    sources = tuple(proxy_from or ())
-    proxy = None if proxy_user is None else ProxySettings(proxy_user, proxy_groups, sources)
-    rules = tuple(
-        (role.lower(), group if sign else None) for role, sign, group in (one.partition("=") for one in sso_role or ())
+    trusted_proxies = tuple(proxy_from or ())
+    proxy = None if proxy_user is None else ProxySettings(proxy_user, proxy_groups, trusted_proxies)
+    # "Admin=ops" becomes ("admin", "ops"). A role alone gets the group None, which means everyone who signs in.
+    group_roles = tuple(
+        (role.lower(), group if equals_sign else None)
+        for role, equals_sign, group in (rule.partition("=") for rule in sso_role or ())
     )
     return {
         "provider": _provider(sso, sso_client, sso_groups),
         "proxy": proxy,
-        "group_roles": rules,
-        "proxy_from": sources,
+        "group_roles": group_roles,
+        "proxy_from": trusted_proxies,
     }
 
 
-def _provider(issuer: str | None, client: str | None, groups: str) -> ProviderSettings | None:
+def _provider(issuer: str | None, client_id: str | None, groups_claim: str) -> ProviderSettings | None:
+    """Return the settings of the OpenID Connect provider, or None if none is configured."""
     from osprotocol.server.settings import ProviderSettings
 
-    if issuer is None and client is None:
+    if issuer is None and client_id is None:
         return None
-    if not issuer or not client:
+    if not issuer or not client_id:
         raise CommandError("--sso and --sso-client must be used together")
-    return ProviderSettings(issuer if "://" in issuer else f"https://{issuer}", client, _read_secret(), groups)
+    return ProviderSettings(issuer if "://" in issuer else f"https://{issuer}", client_id, _read_secret(), groups_claim)
 
 
 def _read_secret() -> str:
+    """Return the client secret from ``OSP_SSO_SECRET``, or else from the file that ``OSP_SSO_SECRET_FILE`` names."""
     secret, file = os.environ.get(_SECRET_ENV), os.environ.get(f"{_SECRET_ENV}_FILE")
     if not secret and file:
         secret = read_file(file, f"{_SECRET_ENV}_FILE")

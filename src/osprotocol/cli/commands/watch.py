@@ -1,4 +1,9 @@
-"""`osp watch`: a live view of runs."""
+"""`osp watch`, a live view of runs.
+
+The command polls the matching runs twice a second, and passes them to a view until a stop signal arrives. In a
+terminal, `_TableView` redraws a table. In a pipe or with ``--json``, `_LineView` prints a line for each run that has
+changed.
+"""
 
 from __future__ import annotations
 
@@ -32,22 +37,28 @@ async def watch(session: Session, chosen: RunFilter) -> None:
     """
     with Interrupts() as interrupts:
         async with session.connect() as client:
-            await client.runs(**chosen, limit=1)  # raises if the filter is invalid
-            wanted = {RunStatus(one) for one in chosen.pop("status", RunStatus)}
+            await client.runs(**chosen, limit=1)  # Validate the filter before the view takes over the screen.
+            # `chosen` is a dict of arguments for `client.runs`. Take the statuses out, by default all of them, because
+            # `_fetch_runs` queries unfinished and ended runs separately.
+            wanted_statuses = {RunStatus(status) for status in chosen.pop("status", RunStatus)}
             view = _TableView() if on_terminal() and not session.json else _LineView(session.json)
             try:
                 while interrupts.received is None:
-                    view.show(await _fetch_runs(client, chosen, wanted))
+                    view.show(await _fetch_runs(client, chosen, wanted_statuses))
+                    # Sleep until the next refresh, but wake up at once on a signal.
                     with suppress(TimeoutError):
                         await asyncio.wait_for(interrupts.came.wait(), _REFRESH_INTERVAL_S)
             finally:
                 view.close()
 
 
-async def _fetch_runs(client: Client, run_filter: RunFilter, wanted: set[RunStatus]) -> list[RunSnapshot]:
-    """Return the unfinished runs, followed by the newest runs that have ended."""
+async def _fetch_runs(client: Client, run_filter: RunFilter, wanted_statuses: set[RunStatus]) -> list[RunSnapshot]:
+    """Return a page of the unfinished runs, followed by a few of the newest runs that have ended."""
     runs: list[RunSnapshot] = []
-    for statuses, limit in ((wanted - FINAL_STATUSES, limits.PAGE_SIZE), (wanted & FINAL_STATUSES, _MAX_ENDED_RUNS)):
+    for statuses, limit in (
+        (wanted_statuses - FINAL_STATUSES, limits.PAGE_SIZE),
+        (wanted_statuses & FINAL_STATUSES, _MAX_ENDED_RUNS),
+    ):
         if statuses:
             page = await client.runs(status=sorted(statuses), limit=limit, **run_filter)
             runs += page.items
@@ -64,6 +75,7 @@ class _LineView:
     def show(self, runs: list[RunSnapshot]) -> None:
         """Print the runs that changed, oldest first."""
         for run in reversed(runs):
+            # `run.event` is the number of the run's newest event.
             if self._last_event_by_run_id.get(run.id) != run.event:
                 self._last_event_by_run_id[run.id] = run.event
                 text = "\t".join((run.id, run.workflow, state_text(run), clean(progress_text(run.progress).strip())))
@@ -87,6 +99,7 @@ class _TableView(_LineView):
 
     def show(self, runs: list[RunSnapshot]) -> None:
         """Draw as many runs as fit on the screen."""
+        # Leave room for the header, the caption and the cursor.
         max_rows = max(3, self._console.size.height - 3)
         self._live.update(_table(runs[:max_rows], len(runs) - max_rows), refresh=True)
 
@@ -95,7 +108,11 @@ class _TableView(_LineView):
         self._live.stop()
 
 
-def _table(runs: list[RunSnapshot], hidden: int) -> Table:
+def _table(runs: list[RunSnapshot], hidden_count: int) -> Table:
+    """Return a table with a progress bar for each run.
+
+    If `hidden_count` is positive, a caption says that so many more runs did not fit.
+    """
     from rich.progress_bar import ProgressBar
     from rich.table import Table
     from rich.text import Text
@@ -105,15 +122,18 @@ def _table(runs: list[RunSnapshot], hidden: int) -> Table:
         table.add_column(title, no_wrap=True)
     for run in runs:
         total = run.progress.total
-        done = run.status is RunStatus.COMPLETED and not total
+        # The bar of a run without a total is empty until the run completes, and then full.
+        is_completed_without_total = run.status is RunStatus.COMPLETED and not total
         bar = ProgressBar(
-            total=total or 1, completed=min(run.progress.current, total) if total else int(done), width=20
+            total=total or 1,
+            completed=min(run.progress.current, total) if total else int(is_completed_without_total),
+            width=20,
         )
         message = clean(run.progress.message or "")[:60]
         cells = [Text(clean(cell)) for cell in (run.id, run.workflow, state_text(run))]
         table.add_row(*cells, bar, Text(count_text(run.progress)), Text(message), Text(when(run.created_at)))
     if not runs:
         table.add_row(Text("no runs yet"))
-    if hidden > 0:
-        table.caption = f"and {hidden} more"
+    if hidden_count > 0:
+        table.caption = f"and {hidden_count} more"
     return table

@@ -1,4 +1,9 @@
-"""Commands for webhooks, which notify other systems: add, list, test, rotate, replay, off, on, remove."""
+"""The commands of `osp webhook`: add, list, test, rotate, replay, off, on and remove.
+
+A webhook is a URL of another system, to which `osp serve` posts signed messages about runs and requests. These commands
+edit the webhooks in the database, so they reject the URL of a server. Only ``test`` sends a message itself. Incoming
+webhooks are in `receivers.py`.
+"""
 
 from __future__ import annotations
 
@@ -17,6 +22,7 @@ from osprotocol.engine import operating_system_user
 from osprotocol.protocol.webhook import NewWebhook, WebhookInfo, WebhookTest
 
 _API = "/api/v1/webhooks"
+"""What the error suggests instead if ``--db`` is the URL of a server."""
 
 webhooks = group("webhook", "Manage webhooks, which tell other systems what happens to runs.")
 
@@ -46,6 +52,7 @@ async def webhook_add(
     If there is a webhook of that name, its URL and events change, and it keeps its secret.
     """
     async with session.services(create=True, alternative=_API) as services:
+        # With `private=None`, an existing webhook keeps that setting as long as its URL stays the same.
         secret = await services.webhooks.set(
             name, url, event or (), private=private or None, by=operating_system_user()
         )
@@ -54,6 +61,10 @@ async def webhook_add(
 
 
 def _write_with_secret(session: Session, info: WebhookInfo, secret: str | None) -> None:
+    """Print a webhook's new secret, alone on standard output so that a script can capture it.
+
+    `secret` is None if an existing webhook has kept its secret, which cannot be shown again.
+    """
     subscription = f"{info.name} gets {', '.join(info.events)}"
     text = f"{subscription}; its secret stays the same" if secret is None else secret
     session.write(NewWebhook(**dict(info), secret=secret), text)
@@ -65,9 +76,9 @@ def _write_with_secret(session: Session, info: WebhookInfo, secret: str | None) 
 async def webhook_list(session: Session) -> None:
     """List webhooks, with their undelivered messages."""
     async with session.services(alternative=_API) as services:
-        found = await services.webhooks.all()
+        webhook_infos = await services.webhooks.all()
     titles = ("WEBHOOK", "URL", "EVENTS", "STATE", "WAITING", "SINCE")
-    session.write_list(found, titles, _row, "no webhooks; 'osp webhook add' adds one")
+    session.write_list(webhook_infos, titles, _row, "no webhooks; 'osp webhook add' adds one")
 
 
 def _row(info: WebhookInfo) -> tuple[object, ...]:

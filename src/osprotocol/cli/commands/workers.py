@@ -1,4 +1,10 @@
-"""Commands for workers and their workflows: worker, workers, evict, workflows."""
+"""The commands for workers and their workflows: `osp worker`, `workers`, `evict` and `workflows`.
+
+`osp worker` imports its targets (the modules or files with workflows), connects to the database as a worker, and waits
+for a stop signal. The engine does the work meanwhile. With ``--celery``, a bridge from `cli/celery.py` also executes
+the tasks of a Celery application. `ConfigurableCommand` lets an ``OSP_`` variable set each option of `osp worker`.
+`serve.py` and `mcp.py` reuse the options that are defined here.
+"""
 
 from __future__ import annotations
 
@@ -94,39 +100,54 @@ async def worker(
     if grace is None:
         grace = CELERY_GRACE if celery else DEFAULT_GRACE
     grace_s, retention = duration(grace, "--grace").total_seconds(), read_keep(keep)
+    # With --reload, this process only watches the source files. It runs the same command line in a child process, for
+    # which `is_supervised` is true.
     if reload and not is_supervised():
         return supervise(targets)
+    # Make all threads share one heap. This must happen before any thread starts.
     share_memory()
-    with _health_server(health) as probes:  # first: importing the targets can take long
-        settings: dict[str, Any] = {"concurrency": concurrency or 100, "grace": grace_s, "recycle": recycle}
+    # Start answering health probes first, because importing the targets can take a long time.
+    with _health_server(health) as health_server:
+        connect_options: dict[str, Any] = {"concurrency": concurrency or 100, "grace": grace_s, "recycle": recycle}
         if celery:
             bridge, served = await start_bridge(session, celery, targets, queue, concurrency, recycle)
-            settings |= {"concurrency": 100 + bridge.pool_size, "threads": bridge.pool_size}
-            settings |= {"declared": bridge.queues, "rotates_queues": True}
+            # --concurrency has set the size of Celery's pool. One thread waits for each running Celery task, and the
+            # default of 100 runs comes on top.
+            connect_options |= {"concurrency": 100 + bridge.pool_size, "threads": bridge.pool_size}
+            # The `declared` queues need no workflow that names them. With `rotates_queues`, the queues take turns,
+            # regardless of which has the oldest run.
+            connect_options |= {"declared": bridge.queues, "rotates_queues": True}
         else:
-            settings["selected"] = load_selection(targets)
-            bridge, served = None, served_by(targets, settings["selected"], queue)
+            # This imports the targets. The result has the names of the workflows to execute, or is None for all.
+            connect_options["selected"] = load_selection(targets)
+            bridge, served = None, served_by(targets, connect_options["selected"], queue)
             _check_served(served, recycle)
         if process_exit.is_ours:
-            gc.freeze()  # or every thousand runs, a full collection walks all imported modules
+            # Hide the imported modules from the garbage collector, which would otherwise scan them all about every
+            # thousand runs.
+            gc.freeze()
         with Interrupts(grace_s) as interrupts:
             async with (
+                # The bridge is entered first so that it closes last: running steps need Celery's process during the
+                # grace period.
                 nullcontext() if bridge is None else aclosing(bridge),
-                session.connect(worker=True, create=True, queues=served.queues, **settings) as client,
+                session.connect(worker=True, create=True, queues=served.queues, **connect_options) as client,
                 pruning(client, retention),
             ):
-                if probes is not None:
-                    probes.watch(embedded_engine_of(client))
+                if health_server is not None:
+                    health_server.watch(embedded_engine_of(client))
                 if bridge is not None:
-                    await attach_bridge(bridge, client, probes)
-                _announce(session, served, None if probes is None else probes.url, celery)
+                    await attach_bridge(bridge, client, health_server)
+                _announce(session, served, None if health_server is None else health_server.url, celery)
                 await interrupts.wait_for_stop(quiet=session.json)
                 if bridge is not None and interrupts.received is not None:
+                    # Notify Celery's process of the signal that stops the worker.
                     bridge.celery.tell("announce_stop", interrupts.received.name)
     return ExitCode.SUCCESS
 
 
 def _check_supported(session: Session, celery: str | None) -> None:
+    """Raise an error if the URL is a server's, or this platform cannot run a worker or the Celery bridge."""
     if session.is_remote:
         raise NotSupportedError("worker", "http", "start 'osp serve' with the workflows on the server's machine")
     check_embedded(on_postgres=session.is_shared)
@@ -135,12 +156,14 @@ def _check_supported(session: Session, celery: str | None) -> None:
 
 
 def _no_targets() -> CommandError:
+    """Return the error for a worker without targets, with different advice in a Django project."""
     if has_app():
         return CommandError("no app has a workflow or task; define them in its workflows.py or tasks.py", "input")
     return CommandError("no TARGET; use a module or file with workflows, such as: osp worker flow.py", "input")
 
 
 def _check_served(served: Served, recycle: int | None) -> None:
+    """Reject a worker that would execute nothing, turn on log output, and warn if ``--recycle`` has no effect."""
     if not served.workflows:
         queues = ",".join(sorted(known_queues()))
         raise CommandError(f"this worker would execute nothing: all workflows have a queue; use --queue {queues}")
@@ -152,6 +175,7 @@ def _check_served(served: Served, recycle: int | None) -> None:
 
 
 def _health_server(address: str | None) -> AbstractContextManager[HealthServer | None]:
+    """Return the context of the server for ``--health``, or a context that yields None without that option."""
     if address is None:
         return nullcontext()
     from osprotocol.cli.health import HealthServer, read_address
@@ -159,14 +183,15 @@ def _health_server(address: str | None) -> AbstractContextManager[HealthServer |
     return HealthServer(*read_address(address))
 
 
-def _announce(session: Session, served: Served, health_url: str | None, celery: str | None) -> None:
+def _announce(session: Session, served: Served, health_url: str | None, celery_app: str | None) -> None:
+    """Print what the worker executes, its database, and where it answers health probes."""
     if session.json:
-        facts = {"workflows": served.workflows, "database": session.location}
-        write(to_json(facts | ({} if health_url is None else {"health": health_url})))
+        fields = {"workflows": served.workflows, "database": session.location}
+        write(to_json(fields | ({} if health_url is None else {"health": health_url})))
         return
     names = ", ".join(served.workflows)
-    if celery:
-        names = f"{celery} in the queues {', '.join(served.queues or ())}"
+    if celery_app:
+        names = f"{celery_app} in the queues {', '.join(served.queues or ())}"
     say(f"executing runs of {names}; database {session.location}; press Ctrl-C to stop")
     if served.left_out:
         say(served.notice)
@@ -178,24 +203,24 @@ def _announce(session: Session, served: Served, health_url: str | None, celery: 
 async def workers(session: Session) -> None:
     """List running and stopped workers."""
     async with session.connect() as client:
-        found = await client.workers()
+        worker_infos = await client.workers()
     session.write_list(
-        found,
+        worker_infos,
         ("WORKER", "NAME", "STATUS", "RUNS", "SEEN", "WORKFLOWS", "QUEUES"),
-        lambda one: (
-            one.id,
-            one.name,
-            one.status,
-            one.runs,
-            when(one.seen_at),
-            ", ".join(one.workflows),
-            ", ".join(one.queues),
+        lambda info: (
+            info.id,
+            info.name,
+            info.status,
+            info.runs,
+            when(info.seen_at),
+            ", ".join(info.workflows),
+            ", ".join(info.queues),
         ),
         "no workers yet",
     )
-    for one in found:
-        if one.problem is not None and not session.json:
-            say(f"{one.id} {clean(one.problem)}")
+    for info in worker_infos:
+        if info.problem is not None and not session.json:
+            say(f"{info.id} {clean(info.problem)}")
 
 
 @command("evict")
@@ -208,24 +233,25 @@ async def evict(
     Other workers pick up its runs, and anything that it still writes is rejected.
     """
     async with session.connect() as client:
-        alive = [
-            one for one in await client.workers() if worker and one.id.startswith(worker) and one.status == "alive"
+        # An empty argument must match no worker, although every id starts with it.
+        matches = [
+            info for info in await client.workers() if worker and info.id.startswith(worker) and info.status == "alive"
         ]
-        if not alive:
+        if not matches:
             raise CommandError(
                 f"no worker {worker!r} is running; 'osp workers' lists the running workers",
                 "worker-not-found",
                 ExitCode.NOT_FOUND,
             )
-        if len(alive) > 1:
-            names = ", ".join(one.id for one in alive)
+        if len(matches) > 1:
+            ids_text = ", ".join(info.id for info in matches)
             raise CommandError(
-                f"worker id {worker!r} matches several workers: {names}; type more characters",
+                f"worker id {worker!r} matches several workers: {ids_text}; type more characters",
                 "ambiguous-worker",
                 ExitCode.CONFLICT,
             )
-        count = await client.evict(alive[0].id)
-    session.write({"worker": alive[0].id, "runs": count}, f"{alive[0].id} evicted, {count} runs")
+        run_count = await client.evict(matches[0].id)
+    session.write({"worker": matches[0].id, "runs": run_count}, f"{matches[0].id} evicted, {run_count} runs")
 
 
 @command("workflows")
@@ -236,7 +262,7 @@ async def workflows(
     """List the workflows of modules, files or a server."""
     targets = targets if session.is_remote else or_project(targets)
     if targets:
-        infos = [one.info for one in load_workflows(targets)]
+        infos = [workflow.info for workflow in load_workflows(targets)]
     elif session.is_remote:
         async with session.connect() as client:
             infos = client.workflows()
@@ -250,13 +276,13 @@ async def workflows(
     )
 
 
-def _workflow_row(one: WorkflowInfo) -> tuple[object, ...]:
+def _workflow_row(info: WorkflowInfo) -> tuple[object, ...]:
     return (
-        one.name,
-        one.version,
-        _parameters_text(one.input_schema),
-        _type_text(one.output_schema),
-        short(one.description or ""),
+        info.name,
+        info.version,
+        _parameters_text(info.input_schema),
+        _type_text(info.output_schema),
+        short(info.description or ""),
     )
 
 
@@ -268,4 +294,5 @@ def _parameters_text(schema: dict[str, Any] | None) -> str:
 
 
 def _type_text(schema: dict[str, object]) -> str:
+    """Return a short name for the type that a JSON Schema describes."""
     return clean(schema.get("title") or schema.get("type") or "any JSON")
