@@ -122,6 +122,7 @@ def _checks_of(client: Client) -> Iterator[_Check]:
 
 
 async def _attempt(session: Session, check: _Check) -> list[Finding]:
+    """Run one check and return its findings. A locked table or an error becomes a "not checked" finding."""
     try:
         if lock := await _find_lock(session, check.tables):
             return [not_checked(check.name, lock)]

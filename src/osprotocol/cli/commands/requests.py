@@ -1,7 +1,7 @@
 """The commands that list and answer requests: `osp inbox`, `approve`, `reject`, `respond` and `delegate`.
 
 A request is a run's question to a person. Its kind is ``approval``, ``input``, or ``attention`` if the engine is in
-doubt. An interrupt is a request that comes from a LangGraph ``interrupt()``; it can be approved or rejected as well as
+doubt. An interrupt is an input request from a LangGraph ``interrupt()``; it can be approved or rejected as well as
 answered with a value.
 
 The answering commands take the id of a request or of a run. For a run's id, `find` returns no request, and the command
