@@ -1,11 +1,14 @@
-"""Answers requests from a file, for unattended runs.
+"""Answers a run's requests from the file that ``--answers`` names, so that the run needs nobody at the terminal.
 
 A file has one of three formats: a JSON list (answers in order), a JSON object (prompt -> answer), or lines (answers in
 order). A line is read as JSON if possible, else as text. Empty lines and lines that start with ``#`` are skipped.
 
-An answer is ``approve`` or ``reject`` (also true, false, yes, no) for an approval, and the value itself for an input.
-An object with ``approve`` or ``answer`` adds details: ``{"prompt": ..., "approve": true, "reason": ..., "by": ...}``
-or ``{"prompt": ..., "answer": ..., "by": ...}``. With ``prompt``, it matches only prompts that contain that text.
+An answer is ``approve`` or ``reject`` (also true, false, yes, no) for an approval, and the value itself for an input. A
+*detailed* answer is an object with either ``approve`` or ``answer``: ``{"prompt": ..., "approve": true, "reason": ...,
+"by": ...}`` or ``{"prompt": ..., "answer": ..., "by": ...}``. With ``prompt``, it matches only prompts that contain
+that text, ignoring case.
+
+`Follower` in `follow.py` calls `Answers.answer` for each open request.
 """
 
 from __future__ import annotations
@@ -39,9 +42,11 @@ class _Answer:
 
     Attributes:
         value: the vote for an approval, or the value for an input.
-        prompt: a substring of the prompts that it matches; None matches the next request.
-        is_reusable: whether it remains available after it is used.
-        is_vote: whether the file gives it as ``approve``.
+        prompt: a substring of the prompts that the answer matches; None matches the next request.
+        reason: the reason to record with a vote.
+        by: the person in whose name the answer is submitted.
+        is_reusable: whether the answer remains available after use. Only the format prompt -> answer has such answers.
+        is_vote: whether the file has the value under the key ``approve``.
     """
 
     value: Any
@@ -53,12 +58,14 @@ class _Answer:
 
 
 class Answers:
-    """The answers of one file."""
+    """The answers of one file that are still available."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
         self._answers = _parse_file(read_file(path, "--answers", "answers"), path)
         self._answered_revisions: set[tuple[str, int]] = set()
+        """The (request id, revision) pairs that have received a reusable answer. A request that needs several votes
+        stays open, and would otherwise receive the same answer forever."""
 
     async def answer(self, request: Request) -> Request:
         """Answer a request with the file's matching answers. Each person's vote is a separate answer.
@@ -69,32 +76,44 @@ class Answers:
         Raises:
             CommandError: an answer is invalid for the request.
         """
-        while request.status == "open" and (found := self._find(request)) is not None:
+        while request.status == "open" and (file_answer := self._find(request)) is not None:
             try:
-                answered = await _respond(request, found)
+                answered = await _respond(request, file_answer)
             except OSProtocolError as error:
                 raise CommandError(f"{self.path}: answer to {short(request.prompt)!r}: {error}", "answers") from None
-            if found.is_reusable:
+            if file_answer.is_reusable:
                 self._answered_revisions.add((request.id, request.revision))
             else:
-                self._answers.remove(found)
+                self._answers.remove(file_answer)
             request = answered
         return request
 
     def _find(self, request: Request) -> _Answer | None:
+        """Return the answer for a request, or None if the file has none.
+
+        The first answer whose prompt matches wins. Otherwise the first answer without a prompt is used, except for two
+        attention requests, which the engine opens: one about the undo of a saga, and one about a rejected approval
+        whose verdict the code never read.
+        """
         prompt, is_answered = request.prompt.lower(), (request.id, request.revision) in self._answered_revisions
-        is_rejection = is_about_rejection(request.kind, request.payload)
-        for one in self._answers:
-            if is_rejection and one.value != "retry":
-                continue  # it is for the approval, whose question this request quotes
-            if one.prompt is not None and one.prompt.lower() in prompt and not (one.is_reusable and is_answered):
-                return one
-        if is_about_undo(request.kind, request.payload) or is_rejection:
-            return None  # an answer that was meant for the next input must not give up an undo, or override a rejection
-        return next((one for one in self._answers if one.prompt is None), None)
+        is_unread_rejection = is_about_rejection(request.kind, request.payload)
+        for answer in self._answers:
+            if is_unread_rejection and answer.value != "retry":
+                continue  # This request quotes the approval's prompt, so the approval's answer would match.
+            if (
+                answer.prompt is not None
+                and answer.prompt.lower() in prompt
+                and not (answer.is_reusable and is_answered)
+            ):
+                return answer
+        if is_about_undo(request.kind, request.payload) or is_unread_rejection:
+            return None  # An answer meant for the next input must not skip an undo or override a rejection.
+        return next((answer for answer in self._answers if answer.prompt is None), None)
 
 
 async def _respond(request: Request, answer: _Answer) -> Request:
+    """Submit an answer as a vote or as a value, and return the updated request."""
+    # An interrupt is an input request that also accepts approve and reject, as True and False.
     if request.kind == "approval" or (answer.is_vote and is_interrupt(request)):
         vote = _VOTES.get(answer.value.lower()) if isinstance(answer.value, str) else answer.value
         if not isinstance(vote, bool):
@@ -110,6 +129,7 @@ async def _respond(request: Request, answer: _Answer) -> Request:
 
 
 def _parse_file(text: str, path: Path) -> list[_Answer]:
+    """Return the answers in a file's text, in any of the three formats."""
     lines = [line for line in text.split("\n") if line.strip() and not line.lstrip().startswith("#")]
     document: Any = None
     if is_json_file(path.name) or text.lstrip()[:1] in ("[", "{"):
@@ -119,7 +139,7 @@ def _parse_file(text: str, path: Path) -> list[_Answer]:
             if _is_meant_as_document(lines, path):
                 raise CommandError(f"--answers: {path}: {error}", "answers") from None
     if isinstance(document, list):
-        return [_parse_answer(one) for one in document]
+        return [_parse_answer(entry) for entry in document]
     if isinstance(document, dict) and not _is_detailed(document):
         return [_answer_for_prompt(prompt, value) for prompt, value in document.items()]
     if _is_detailed(document):
@@ -128,7 +148,12 @@ def _parse_file(text: str, path: Path) -> list[_Answer]:
 
 
 def _is_meant_as_document(lines: list[str], path: Path) -> bool:
-    """Return whether a file that is not one JSON value is a broken one, and not a list of answers."""
+    """Return whether a file that does not parse as one JSON value is broken JSON, rather than one answer per line.
+
+    A ``.json`` file is broken unless each line is JSON. Another file is broken if it has a single line, or if its first
+    line opens a JSON object or list without completing it, as ``{`` or ``["yes",`` does. True leads to a syntax error;
+    after a wrong False, each line would be submitted as an answer.
+    """
     if is_json_file(path.name):
         return not all(map(_is_json, lines))
     return len(lines) == 1 or (bool(re.match(r"\s*(\{|\[\s*($|[\"{\[]))", lines[0])) and not _is_json(lines[0]))
@@ -143,6 +168,7 @@ def _is_json(line: str) -> bool:
 
 
 def _parse_line(line: str) -> Any:
+    """Return a line as a dict if it is a detailed answer, and otherwise as text."""
     text = line.strip()
     try:
         value = parse(text, "answer")
@@ -152,6 +178,7 @@ def _parse_line(line: str) -> Any:
 
 
 def _is_detailed(value: Any) -> bool:
+    """Return whether a value is an object with either ``approve`` or ``answer``, and with no keys outside `_KEYS`."""
     return isinstance(value, dict) and _KEYS.issuperset(value) and ("approve" in value) != ("answer" in value)
 
 
@@ -166,6 +193,7 @@ def _parse_answer(value: Any) -> _Answer:
 
 
 def _answer_for_prompt(prompt: str, value: Any) -> _Answer:
+    """Return the reusable answer for one entry of a file in the format prompt -> answer."""
     answer = _parse_answer(value)
     answer.prompt, answer.is_reusable = prompt, True
     return answer

@@ -1,4 +1,9 @@
-"""Editing the payload of an approval, from command-line arguments or field by field in the terminal."""
+"""Lets an approver edit the payload of an approval before approving it.
+
+`changed_payload` applies the ``--value`` arguments of a command, and `ask_changes` prompts for each field in the
+terminal. In this file, `schema` is the JSON Schema of the value at hand, and `root` is the schema of the whole payload,
+in which ``$ref`` is resolved.
+"""
 
 from __future__ import annotations
 
@@ -20,16 +25,24 @@ _PAIR = re.compile(r"[A-Za-z_][\w.-]*=.*", re.DOTALL)
 
 
 def changed_payload(arguments: Sequence[str], request: Request, seen: str | None) -> Any:
-    """Return the payload with the ``--value`` arguments applied. They replace either all of it or some fields.
+    """Return the request's payload with the ``--value`` arguments applied.
+
+    Args:
+        arguments: either one value that replaces the whole payload, or pairs such as ``address.city=Rome`` that each
+            replace a field.
+        request: the approval.
+        seen: the value of ``--seen``, which identifies the revision that the user has read; None without that option.
 
     Raises:
-        CommandError: the arguments do neither, or the other fields may differ from those that the user saw.
+        CommandError: the arguments have neither form, a field is unknown, or the other fields may differ from those
+            that the user saw.
     """
     schema = request.schema_ or {}
     if not isinstance(request.payload, dict) or not all(map(_PAIR.fullmatch, arguments)):
         if len(arguments) > 1:
             raise CommandError("--value: use FIELD=VALUE for several fields, or one value for all of it")
         return value_for(text_of(arguments[0]), schema, "--value")
+    # Another approver has edited the payload, so the user might approve fields that they have never seen.
     if request.original is not None and seen is None:
         raise CommandError(
             f"request {request.id} was changed by an approver; read it with 'osp show {request.id}', "
@@ -44,16 +57,16 @@ def changed_payload(arguments: Sequence[str], request: Request, seen: str | None
 
 
 def _with_field(value: dict[str, Any], path: list[str], text: str, schema: Any, root: Any) -> dict[str, Any]:
-    """Return a copy of an object with the field at a path replaced."""
+    """Return a copy of an object in which the field at `path` has the value that `text` denotes."""
     name, *rest = path
-    fields = properties_of(schema, root)
-    if name not in value and name not in fields:
+    schema_by_field = properties_of(schema, root)
+    if name not in value and name not in schema_by_field:
         raise CommandError(f"--value: unknown field {name!r}; use {', '.join(_paths(value))}")
-    field = fields.get(name, {})
+    field_schema = schema_by_field.get(name, {})
     if rest:
         inner = value.get(name)
-        return {**value, name: _with_field(inner if isinstance(inner, dict) else {}, rest, text, field, root)}
-    return {**value, name: value_for(text, field, f"--value, {name}", root)}
+        return {**value, name: _with_field(inner if isinstance(inner, dict) else {}, rest, text, field_schema, root)}
+    return {**value, name: value_for(text, field_schema, f"--value, {name}", root)}
 
 
 def _paths(value: dict[str, Any]) -> Iterator[str]:
@@ -66,7 +79,10 @@ def _paths(value: dict[str, Any]) -> Iterator[str]:
 
 
 async def ask_changes(terminal: Terminal, value: Any, schema: Any, root: Any = None, name: str = "value") -> Any:
-    """Prompt for each field of a value; an empty line keeps the field. The server validates the result."""
+    """Prompt for each field of a value, and return the edited value. An empty line keeps a field.
+
+    The result is not validated here, but when it is submitted. `name` labels the prompt for a value without fields.
+    """
     root = schema if root is None else root
     plain = plain_schema(schema, root)
     if "const" in plain:

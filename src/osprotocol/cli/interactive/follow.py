@@ -1,4 +1,12 @@
-"""Following a run until it ends: showing its progress, answering its requests, and handling Ctrl-C."""
+"""Follows a run in the terminal until it ends: shows its progress, answers its requests and handles Ctrl-C.
+
+`Foreground` in `foreground.py` creates a `Follower`, and calls `to_end` and then `wait_for_child_rollbacks`. Unless the
+session is connected to a server, this process is also a worker and normally executes the run.
+
+To *leave* a run means to exit while it is unfinished, so that a worker or a later command can continue it. The first
+Ctrl-C asks the user whether to cancel the run or leave it, and this process starts no step while that question is open.
+Other stop signals leave the run without asking.
+"""
 
 from __future__ import annotations
 
@@ -32,6 +40,7 @@ from osprotocol.protocol.snapshot import RunSnapshot
 
 _REFRESH_INTERVAL_S = 0.2
 _LOOKUP_S = 2.0
+"""How long the question after Ctrl-C may wait for the list of workers."""
 
 
 class DetachedError(Exception):
@@ -56,11 +65,12 @@ class Follower:
     """Follows one run on behalf of one command.
 
     Attributes:
+        interrupts: the stop signals that this process has received.
         hints: builds the commands that answer or continue the run.
-        answers: answers from a file; with None, the user is prompted if the session is interactive.
+        answers: answers from a file, which are tried before the user is prompted; None without ``--answers``.
         wait: whether to keep following while the run waits for an answer from elsewhere.
         is_repeatable: whether the same command line finds this run again, instead of starting another.
-        log_number: that of the last line of the run's log that has been shown.
+        log_number: the number of the last line of the run's log that has been shown.
     """
 
     session: Session
@@ -75,10 +85,15 @@ class Follower:
     log_number: int = 0
     _terminal: Terminal = field(default_factory=Terminal, init=False)
     _screen_lock: asyncio.Lock = field(default_factory=asyncio.Lock, init=False)
+    """Held while printing and for as long as a prompt is open, so that log lines and the bar never overwrite a
+    prompt."""
     _wakeup: asyncio.Event = field(default_factory=asyncio.Event, init=False)
+    """Set to make `_refresh_loop` refresh without waiting for its interval."""
     _running: RunningSteps = field(default_factory=RunningSteps, init=False)
     _paused_since: datetime | None = field(default=None, init=False)
+    """When the last reported pause began, so that each pause is reported once."""
     _unanswered_ids: set[str] = field(default_factory=set, init=False)
+    """The ids of the requests and awaited messages that this command has reported and will not answer."""
 
     async def to_end(self) -> RunStatus:
         """Follow the run until it ends, and return its final status.
@@ -87,35 +102,43 @@ class Follower:
             DetachedError: the command left the run unfinished.
         """
         self.interrupts.on_question = lambda: self._hold_steps(True)
-        stopped = asyncio.create_task(self.interrupts.must_stop.wait())
+        # `first_signal` completes on any stop signal, and `forced_stop` only on a signal that does not prompt the user.
+        # `attending` calls `_handle_request` for each open request and returns the run's final status. `showing` ends
+        # only by raising.
+        forced_stop = asyncio.create_task(self.interrupts.must_stop.wait())
         listening = asyncio.create_task(self._listen())
         showing = asyncio.create_task(self._refresh_loop())
-        interrupted = asyncio.create_task(self.interrupts.came.wait())
+        first_signal = asyncio.create_task(self.interrupts.came.wait())
         attending = asyncio.create_task(self.execution.attend(self._handle_request))
         try:
-            await asyncio.wait((attending, showing, interrupted), return_when=asyncio.FIRST_COMPLETED)
-            if interrupted.done() and not attending.done():
+            await asyncio.wait((attending, showing, first_signal), return_when=asyncio.FIRST_COMPLETED)
+            if first_signal.done() and not attending.done():
+                # Withdraw any open prompt, to free the terminal for the question about Ctrl-C.
                 await cancel_all(attending)
-                await self._handle_interrupt(stopped)
+                await self._handle_interrupt(forced_stop)
+                # The run has ended or the user chose to cancel it. Keep following, because its cleanup may take time
+                # and open requests.
                 attending = asyncio.create_task(self.execution.attend(self._handle_request))
-                await asyncio.wait((attending, showing, stopped), return_when=asyncio.FIRST_COMPLETED)
-                if stopped.done() and not attending.done():
+                await asyncio.wait((attending, showing, forced_stop), return_when=asyncio.FIRST_COMPLETED)
+                if forced_stop.done() and not attending.done():
                     self._leave()
             if showing.done():
+                # This raises the exception that ended `_refresh_loop`.
                 showing.result()
             status = await attending
             await self._refresh()
             return status
         finally:
             self.display.hide()
-            await cancel_all(listening, showing, interrupted, stopped, attending)
+            await cancel_all(listening, showing, first_signal, forced_stop, attending)
 
     async def wait_for_child_rollbacks(self) -> None:
-        """After the run's end, stay the worker of its children that still roll back, until a signal comes."""
+        """Keep this worker alive after the run's end, until its child runs have rolled back or a signal arrives."""
         from osprotocol._engine.child_rollbacks import wait_for_child_rollbacks  # only a worker needs the engine
 
         engine: Any = engine_of(self.client)
         interrupts = self.interrupts
+        # A Ctrl-C that has already been handled must not end this wait.
         signal = interrupts.must_stop if interrupts.came.is_set() else interrupts.came
         self._hold_steps(False)  # the run may have ended during the question after a Ctrl-C
         interrupted = asyncio.create_task(signal.wait())
@@ -137,7 +160,7 @@ class Follower:
             async for event in self.execution.events(after=self.execution.snapshot.event):
                 self._running.apply(event)
                 if self.interrupts.is_asking and event.type == "run.cancelling":
-                    self._hold_steps(False)  # somebody else has cancelled it, and its cleanup may start child runs
+                    self._hold_steps(False)  # Someone else cancelled the run, and its cleanup may start child runs.
                 self._wakeup.set()
 
     async def _refresh_loop(self) -> None:
@@ -147,11 +170,11 @@ class Follower:
             DetachedError: the run waits for an answer from elsewhere, and `wait` is false.
         """
         while True:
-            if debugger.is_stopped():  # the terminal is the debugger's
+            if debugger.is_stopped():  # The debugger is using the terminal.
                 await asyncio.sleep(_REFRESH_INTERVAL_S)
                 continue
             await self._refresh()
-            run = self.execution.snapshot  # once, because each read queries all waiting child runs
+            run = self.execution.snapshot  # Read it once, because each read queries all waiting child runs.
             await self._print_awaited_messages(run)
             await self._print_pause(run)
             open_ids = {wait.request_id for wait in self.execution.waiting_on if wait.request_id is not None}
@@ -171,6 +194,7 @@ class Follower:
                     self.display.log(line)
                 self.log_number = lines[-1].number
             self.display.show(self.execution.snapshot, self._running.steps)
+        # A second Ctrl-C exits from the signal handler, so its message must be ready in advance.
         self.interrupts.last_words = f"; run {self.execution.id} {self._continue_hint}"
 
     async def _print_awaited_messages(self, run: RunSnapshot) -> None:
@@ -184,7 +208,7 @@ class Follower:
                         say(hint)
 
     async def _print_pause(self, run: RunSnapshot) -> None:
-        """Tell a person, once for each pause, how to resume the run."""
+        """Print how to resume the run, once for each pause, if the session is interactive."""
         pause = own_pause(run) if self.session.interactive else None
         if pause is not None and pause.since != self._paused_since:
             self._paused_since = pause.since
@@ -194,7 +218,8 @@ class Follower:
     @property
     def _continue_hint(self) -> str:
         run = self.execution.snapshot
-        # Without a key, a repeated command looks only for runs that were interrupted.
+        # Without an idempotency key, a repeated command finds only interrupted runs. A run that another worker executes
+        # is not interrupted when this process exits.
         is_found_again = run.idempotency_key is not None or run.worker is None or is_executed_here(run)
         return self.hints.continuation(run, repeat="command" if self.is_repeatable and is_found_again else None)
 
@@ -219,10 +244,16 @@ class Follower:
         self._wakeup.set()
 
     async def _prompt_user(self, request: Request) -> bool:
-        """Prompt the user for an answer. Return False if the user cannot or will not give one."""
+        """Prompt the user for an answer, and submit it.
+
+        Returns:
+            True if the answer was accepted, or the request has closed or changed meanwhile. False if the user cannot or
+            will not answer, so that the caller prints how others can.
+        """
         try:
             answered = await ask_request(self._terminal, request)
         except asyncio.CancelledError:
+            # Without a signal, the cancellation comes from `Execution.attend`, because the request has closed.
             if self.interrupts.received is None:
                 say(f"\n  {await self._close_reason(request)}")
             raise
@@ -253,8 +284,11 @@ class Follower:
 
     # ------------------------------------------------------------------- Ctrl-C
 
-    async def _handle_interrupt(self, stopped: asyncio.Task[Any]) -> None:
-        """Cancel the run or leave it, as the user chooses. If there is no user to prompt, leave it.
+    async def _handle_interrupt(self, forced_stop: asyncio.Task[Any]) -> None:
+        """Cancel the run or leave it, as the user chooses. If the signal allows no question, leave the run.
+
+        Return normally if the caller should keep following, because the user chose to cancel or the run ended during
+        the question. `forced_stop` completes when another signal arrives, which withdraws the question.
 
         Raises:
             DetachedError: the command left the run unfinished.
@@ -263,7 +297,7 @@ class Follower:
             self._hold_steps(True)  # in case Ctrl-C came before the run had started
             ended = asyncio.create_task(self.execution.wait())
             asking = asyncio.create_task(self._ask_whether_to_cancel())
-            await asyncio.wait((asking, ended, stopped), return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait((asking, ended, forced_stop), return_when=asyncio.FIRST_COMPLETED)
             has_ended, should_cancel = ended.done(), asking.done() and asking.result()
             await cancel_all(asking, ended)
             if has_ended:
@@ -274,13 +308,18 @@ class Follower:
         self._leave()
 
     def _leave(self) -> NoReturn:
+        """Print how the run can continue, and raise `DetachedError` with the signal's exit code."""
         with suppress(OSError):  # the terminal is gone
             self.display.hide()
             say(f"run {self.execution.id} is {self.execution.status.value}; it {self._continue_hint}")
         raise DetachedError(self.interrupts.exit_code)
 
     def _hold_steps(self, is_held: bool) -> None:
-        """Hold the worker of this process. A stored pause would reach other workers, but outlast a kill."""
+        """Stop the worker of this process from starting steps, or let it start them again.
+
+        The hold exists only in memory. A stored pause would also reach other workers, but would remain if this process
+        were killed.
+        """
         if not self.session.is_remote:
             engine: Any = engine_of(self.client)
             engine.worker.set_interrupted(is_held)
@@ -291,13 +330,15 @@ class Follower:
             return "The run continues on the server until you answer."
         with suppress(OSProtocolError, TimeoutError):  # the question must not depend on the database
             async with asyncio.timeout(_LOOKUP_S):
-                living = [worker for worker in await self.client.workers() if worker.status == "alive"]
-            if len(living) == 1:
+                live_workers = [worker for worker in await self.client.workers() if worker.status == "alive"]
+            if len(live_workers) == 1:
                 return "No new step starts until you answer."
         return "No new step starts in this process until you answer; other workers continue."
 
     async def _ask_whether_to_cancel(self) -> bool:
-        while debugger.is_stopped():  # noqa: ASYNC110 - a `c` is meant for its prompt, and nothing announces its end
+        """Return whether the user chooses to cancel the run. An empty line or a closed terminal means to leave it."""
+        # Wait for the debugger, because a `c` typed at its prompt must not cancel the run.
+        while debugger.is_stopped():  # noqa: ASYNC110 - no event signals that the debugger has continued
             await asyncio.sleep(_REFRESH_INTERVAL_S)
         hold = await self._hold_text()
         question = f"\n{hold}\nCancel run {self.execution.id}, or leave it to continue later?"
@@ -312,11 +353,14 @@ class Follower:
             return answer in ("c", "cancel")
 
     async def _cancel(self) -> None:
+        """Cancel the run, and release the hold so that its cleanup can execute."""
         from osprotocol._runtime.operations.steps.interruption import note_interruption
 
-        note_interruption(False)  # the run's cleanup may fail like any other code
+        # The signal handler told the runtime that this process exits soon, so that steps hit by Ctrl-C are not recorded
+        # as failed. Take that back, because the run's cleanup may fail like any other code.
+        note_interruption(False)
         try:
             await self.execution.cancel("cancelled with Ctrl-C")
         except OSProtocolError as error:
-            say(clean(error))  # vetoed, or already ended: keep following; a second Ctrl-C still exits
+            say(clean(error))  # The cancel was vetoed, or the run has ended. A second Ctrl-C still exits.
         self._hold_steps(False)

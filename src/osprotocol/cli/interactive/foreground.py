@@ -1,4 +1,12 @@
-"""`Foreground`: executes one run in this process and shows it until it ends, for `osp run` and `osp retry --run`."""
+"""Executes one run in the foreground, for `osp run` and `osp retry --run`.
+
+`Foreground.follow` is the whole life of such a command. It installs the signal handlers, the log handler and the
+progress display, connects, begins the run, and prints its outcome. While the run is unfinished, a `Follower`
+(`follow.py`) shows it and answers its requests.
+
+With a database, this process is a temporary worker, and may therefore execute other unfinished runs too. With a server,
+the server's workers execute the run.
+"""
 
 from __future__ import annotations
 
@@ -36,21 +44,22 @@ _EXIT_CODE_BY_STATUS = {
 }
 
 Begin = Callable[[Client], Awaitable[Execution[Any]]]
-"""Starts, retries or finds the run."""
+"""A function that starts, retries or finds the run to follow."""
 
 
 @dataclass(frozen=True)
 class Foreground:
-    """One command that follows a run. Without a server, its process is a worker meanwhile.
+    """The settings and the flow of one command that follows a run.
 
     Attributes:
-        target: from which the workflow was imported.
-        queues: those that the worker serves; None for the default queue.
-        answers: answers from a file.
+        target: the command-line argument that names the workflow, such as ``flow.py:publish``. Hints repeat it.
+        queues: the queues that this process serves as a worker; None for the default queue.
+        answers: answers from a file; None without ``--answers``.
         wait: whether to keep following while the run waits for an answer from elsewhere.
         quiet: whether to hide progress, log lines and hints.
         is_repeatable: whether the same command line finds this run again, instead of starting another.
-        old_log_by_run: for an interrupted run, the `last_log_number` before this command. Those lines are not repeated.
+        old_log_by_run: by the id of an interrupted run, its `last_log_number` before this command. The lines up to that
+            number are not shown again.
     """
 
     session: Session
@@ -77,20 +86,21 @@ class Foreground:
             Interrupts(may_ask=self.session.interactive) as interrupts,
             BackgroundLogHandler() as background_log,
             display.opened(),
-            ExitStack() as last_words,
+            ExitStack() as final_messages,
         ):
             async with connecting as client:
-                follower_of = partial(self._follower, client, interrupts, display, background_log)
+                make_follower = partial(self._follower, client, interrupts, display, background_log)
                 if replaces is not None:
-                    follower = follower_of(await client.get(replaces, self.workflow), ReplacedFollower)
+                    follower = make_follower(await client.get(replaces, self.workflow), ReplacedFollower)
                     if (code := await self._await_cancellation(follower)) is not None:
                         return code
                 began_at = real_now()
-                follower = follower_of(await begin(client))
+                follower = make_follower(await begin(client))
+                # An idempotency key can lead to an old run instead of starting a new run.
                 if had_ended(follower.execution.snapshot, began_at):
                     return await self._repeat_outcome(follower)
                 await self._report_obstacles(client, follower.execution)
-                return await self._follow_to_end(follower, last_words)
+                return await self._follow_to_end(follower, final_messages)
 
     @property
     def _is_worker(self) -> bool:
@@ -112,12 +122,12 @@ class Foreground:
         display: Display,
         background_log: BackgroundLogHandler,
         execution: Execution[Any],
-        kind: type[Follower] = Follower,
+        follower_class: type[Follower] = Follower,
     ) -> Follower:
         background_log.follow(execution.id)
         session = self.session
         hints = Hints(session.command_prefix, self.target, session.is_remote)
-        return kind(
+        return follower_class(
             session,
             client,
             execution,
@@ -131,7 +141,7 @@ class Foreground:
         )
 
     async def _await_cancellation(self, follower: Follower) -> int | None:
-        """Follow the replaced run to its end. Return an exit code if the new run must not begin after all."""
+        """Follow the replaced run to its end. Return None if the new run may begin, and otherwise the exit code."""
         try:
             status = await follower.to_end()
         except DetachedError as detached:
@@ -152,8 +162,12 @@ class Foreground:
             say(follower.hints.ended_earlier(execution.snapshot))
         return await self._finish(follower)
 
-    async def _follow_to_end(self, follower: Follower, last_words: ExitStack) -> int:
-        """Follow a run, and print its outcome. `last_words` is unwound after the worker has logged its own."""
+    async def _follow_to_end(self, follower: Follower, final_messages: ExitStack) -> int:
+        """Follow a run, print its outcome, and return the exit code.
+
+        The callbacks in `final_messages` run after the connection has closed, so their output comes after the worker's
+        last log lines.
+        """
         execution = follower.execution
         try:
             status = await follower.to_end()
@@ -164,13 +178,13 @@ class Foreground:
         if status is RunStatus.FAILED and not self._is_silent:
             hint = follower.hints.failure(execution.snapshot, await saga_clause(execution))
             if self.session.interactive:
-                last_words.callback(say, hint)
+                final_messages.callback(say, hint)
             else:
-                say(hint)  # the log of a job ends with its error
+                say(hint)  # Print the hint first, so that the log of an unattended job ends with the error.
         return await self._finish(follower)
 
     async def _finish(self, follower: Follower) -> int:
-        """Print the outcome of the ended run, and stay the worker of its children that still roll back."""
+        """Print the ended run's outcome, wait for child runs that are still rolling back, and return the exit code."""
         code = await self._print_outcome(follower.execution)
         if self._is_worker:
             await follower.wait_for_child_rollbacks()
@@ -186,7 +200,8 @@ class Foreground:
             queue = run.queue or self.workflow.queue
             if queue not in (self.queues or (DEFAULT_QUEUE,)):
                 say(f"run {run.id} is for the workers of queue {queue!r}; to execute it here, add --queue {queue}")
-        # If this process is a worker, only a pause is worth a notice.
+        # `run.stuck` says why the run does not continue, for example that no worker has its workflow. If this process
+        # is a worker, only a paused queue or workflow is worth a notice.
         if run.stuck and (not self._is_worker or is_pause(run.stuck)):
             say(f"run {run.id} is waiting: {clean(run.stuck)}")
 
@@ -194,6 +209,8 @@ class Foreground:
         """Print the result or the error of an ended run, and return the exit code."""
         result, error = None, None
         try:
+            # Serialize the result by the workflow's return type, to get plain JSON values. The first item of the tuple
+            # is the JSON text.
             result = json.loads(self.workflow.output.dump(await execution.result)[0])
         except OSProtocolError as caught:
             error = caught
@@ -210,6 +227,7 @@ class Foreground:
 
 async def last_log_number(execution: Execution[Any]) -> int:
     """Return the number of the newest line in a run's log; 0 if it has none."""
+    # A negative limit reads from the end of the log.
     return max((line.number for line in await execution.read_logs(limit=-1)), default=0)
 
 

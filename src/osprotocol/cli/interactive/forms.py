@@ -1,4 +1,12 @@
-"""Terminal prompts for values that match a JSON Schema, and for the requests of a run."""
+"""Prompts in the terminal for the answer to a request, and for any value that must match a JSON Schema.
+
+`ask_request` shows a request and submits the user's answer. `ask_value` and `ask_missing` build a value from prompts. A
+`root` argument is the outermost schema, in which ``$ref`` is resolved.
+
+An *interrupt* is an input request that also accepts approve and reject, which the workflow receives as True and False.
+An *untyped* interrupt has no schema and accepts any value. That makes a *refusal*, a text such as "no", a trap: it is
+truthy, so ``if interrupt(...)`` takes it for an approval.
+"""
 
 from __future__ import annotations
 
@@ -25,6 +33,7 @@ from osprotocol.protocol.request import Request
 
 _MAX_PAYLOAD_LINES = 40
 _MARGIN = "  | "
+"""The prefix of each printed line of a payload."""
 _MAX_CHANGES = 10
 _YES_OR_NO = {"y": True, "yes": True, "n": False, "no": False}
 _BOOLEANS = {"true": True, "false": False}
@@ -37,9 +46,9 @@ class InputEndedError(Exception):
 async def ask_value(
     terminal: Terminal, prompt: str, schema: Any, root: Any = None, *, words: Mapping[str, bool] = {}
 ) -> Any:
-    """Prompt until a value matches the schema. For an object, prompt for each required field.
+    """Prompt until a value matches the schema, and return the value. For an object, prompt for each required field.
 
-    The `words` stand for their values, in any case.
+    `words` maps lowercase words that the user may type, in any case, to the booleans that they stand for.
 
     Raises:
         InputEndedError: the input ended.
@@ -49,13 +58,14 @@ async def ask_value(
     if plain.get("type") == "object" and plain.get("properties"):
         say(f"{clean(prompt)}")
         return await ask_missing(terminal, {}, plain, root)
-    kind, hint = plain.get("type"), _hint(plain, plain.get("type"))
+    json_type, hint = plain.get("type"), _hint(plain, plain.get("type"))
     question = f"{clean(prompt, lines=True)}{f' ({clean(hint)})' if hint else ''}: "
+    # The validator gets no root schema, so copy the definitions that ``$ref`` may point to.
     full_schema = {**schema, "$defs": root.get("$defs", {})} if isinstance(schema, Mapping) else schema
-    words = _YES_OR_NO | _BOOLEANS if kind == "boolean" else words
+    words = _YES_OR_NO | _BOOLEANS if json_type == "boolean" else words
     while (text := await terminal.ask(question)) is not None:
         if not text.strip():
-            if kind == "string":
+            if json_type == "string":
                 say('  type a value, or "" for an empty text')
             continue
         if text.strip().lower() in words:
@@ -66,7 +76,7 @@ async def ask_value(
             say(f"  {clean(error)}")
             continue
         except InvalidValueError:
-            say(f"  not a valid {clean(kind or 'JSON')} value")
+            say(f"  not a valid {clean(json_type or 'JSON')} value")
             continue
         problems = problems_in(value, full_schema, Strictness.TYPE)
         if not problems:
@@ -86,13 +96,14 @@ async def ask_missing(terminal: Terminal, value: dict[str, Any], schema: Schema,
     return filled
 
 
-def _hint(plain: Schema, kind: Any) -> str:
+def _hint(plain: Schema, json_type: Any) -> str:
+    """Return the hint in parentheses after a prompt: the choices, the type, the format or the description."""
     if plain.get("enum"):
-        return " | ".join(str(one) for one in plain["enum"])
-    if kind == "boolean":
+        return " | ".join(str(choice) for choice in plain["enum"])
+    if json_type == "boolean":
         return "y/n"
-    if isinstance(kind, str) and kind != "string":
-        return kind if kind in ("integer", "number") else f"{kind}, as JSON"
+    if isinstance(json_type, str) and json_type != "string":
+        return json_type if json_type in ("integer", "number") else f"{json_type}, as JSON"
     return str(plain.get("format") or plain.get("description") or "")
 
 
@@ -109,12 +120,12 @@ async def ask_request(terminal: Terminal, request: Request) -> Request:
     if request.message:
         say(f"  {clean(note_of(request))}")
     if request.original is not None:
-        editors = ", ".join(one.by for one in request.responses if one.changed)
+        editors = ", ".join(response.by for response in request.responses if response.changed)
         say(clean(f"  Changed by {editors}: {summary(changes_of(request), _MAX_CHANGES)}"))
     show_payload(request.payload, request.id)
     if status := votes_and_expiry_text(request):
         say(f"  {status}")
-    terminal.discard_input()  # it was typed before the request was shown
+    terminal.discard_input()  # Text typed before the request was shown must not answer it.
     if request.kind == "approval":
         return await _ask_approval(terminal, request)
     if request.kind == "input":
@@ -141,7 +152,7 @@ async def ask_answer(terminal: Terminal, request: Request) -> Any:
 
 
 async def ask_what_is_meant(terminal: Terminal, refusal: str) -> str | bool:
-    """Return False or the text, as the person chooses who has typed a refusal for an interrupt.
+    """Ask whether a refusal typed for an interrupt means False or the text itself, and return that value.
 
     Raises:
         InputEndedError: the input ended.
@@ -158,12 +169,13 @@ async def ask_what_is_meant(terminal: Terminal, refusal: str) -> str | bool:
 
 
 def warn_of_refusal(answered: Request) -> None:
-    """Say so if an interrupt has got a refusal as text from a script, which cannot be asked what it means."""
+    """Print a warning if an interrupt was answered with a refusal. This is for scripts, which cannot be prompted."""
     if is_interrupt(answered) and is_refusal(answered.answer):
         say(clean(f"Note: {short(answered.answer)!r} was sent as text, and {TEXT_IS_TRUE}; to reject, answer false"))
 
 
 def _other_answer(request: Request) -> str:
+    """Return the alternative to ``retry`` for an attention request, as the end of "Answer retry, or ..."."""
     if is_about_undo(request.kind, request.payload):
         return "skip"
     if is_about_rejection(request.kind, request.payload):
@@ -190,11 +202,12 @@ def votes_and_expiry_text(request: Request) -> str:
 
 
 def _article(kind: str) -> str:
+    """Return a request's kind as the object of "asks for": ``an approval``, ``an input`` or ``attention``."""
     return "attention" if kind == "attention" else f"an {kind}"
 
 
 def show_payload(payload: Any, request_id: str) -> None:
-    """Print a request's payload, indented. One with a list of records is printed whole, and others are truncated."""
+    """Print a request's payload, indented. Truncate a long payload, unless it contains a list of JSON objects."""
     if payload is None:
         return
     readable = with_documents_described(payload)
@@ -203,6 +216,7 @@ def show_payload(payload: Any, request_id: str) -> None:
     else:
         lines = _truncated(_plain_lines(readable), request_id)
     for line in lines:
+        # `Exact` turns off the masking of passwords in URLs, because the user must see exactly what they approve.
         say(Exact(_MARGIN + line))
     if attachments_in(payload):
         say(f"  'osp download {request_id}' saves the files")
@@ -229,17 +243,21 @@ def _plain_lines(payload: Any) -> list[str]:
 
 
 async def _ask_approval(terminal: Terminal, request: Request) -> Request:
-    changed, choices = None, "y/n" if request.schema_ is None else "y/n, or c to change it first"
+    """Prompt for a vote, submit it, and return the updated request. If the request has a schema, allow edits first."""
+    # `edited_payload` stays None until the user edits the payload.
+    edited_payload, choices = None, "y/n" if request.schema_ is None else "y/n, or c to change it first"
     while (line := await terminal.ask(f"Approve? ({choices}, optionally with a reason): ", fresh=True)) is not None:
         word, _, reason = line.strip().partition(" ")
         if word.lower() == "c" and request.schema_ is not None:
             say("  Type new values. Press Enter to keep a value.")
-            changed = await ask_changes(terminal, request.payload if changed is None else changed, request.schema_)
-            show_payload(changed, request.id)
-            if changes := changes_between(request.payload, changed, request.schema_):
+            edited_payload = await ask_changes(
+                terminal, request.payload if edited_payload is None else edited_payload, request.schema_
+            )
+            show_payload(edited_payload, request.id)
+            if changes := changes_between(request.payload, edited_payload, request.schema_):
                 say(clean(f"  You changed: {summary(changes, _MAX_CHANGES)}"))
         elif _YES_OR_NO.get(word.lower()):
-            return await request.approve(reason.strip() or None, value=changed)
+            return await request.approve(reason.strip() or None, value=edited_payload)
         elif word.lower() in _YES_OR_NO:
             return await request.reject(reason.strip() or None)
         elif word:

@@ -1,4 +1,9 @@
-"""Asks whether `osp run` is to continue an interrupted run with the same input, before it starts another."""
+"""Asks whether `osp run` should continue an interrupted run with the same input, before it starts another.
+
+A user who repeats a command after Ctrl-C or a crash usually wants the earlier run to continue. Without an idempotency
+key, the command would start a second run and do the work twice. `_engine/views/interrupted_runs.py` decides which
+unfinished runs count as interrupted, and `cli/commands/run.py` acts on the user's choice.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +34,7 @@ _CHOICES = """\
 
 
 class Choice(Enum):
-    """What becomes of an interrupted run. The values are the words that choose it."""
+    """What to do with an interrupted run. Each value lists the answers that select it; "" is a bare Enter."""
 
     CONTINUE = ("y", "yes", "c", "continue", "")
     RESTART = ("r", "restart")
@@ -37,7 +42,11 @@ class Choice(Enum):
 
 
 class Interrupted(NamedTuple):
-    """An interrupted run, what the user has chosen for it, and the number of its newest log line."""
+    """An interrupted run and the user's choice for it.
+
+    Attributes:
+        log_number: the number of the run's newest log line, so that the command shows only later lines.
+    """
 
     run_id: str
     choice: Choice
@@ -62,13 +71,18 @@ async def ask_about_interrupted(
         choice = await _ask(run)
         execution = await client.get(run.id)
         if choice is Choice.RESTART and not execution.status.is_final:
-            # Not `Execution.cancel`, which would wait here for the `before_cancel` of a worker.
+            # Store the command directly. `Execution.cancel` would wait for a worker to run the workflow's
+            # `before_cancel` callback, and this process is not a worker yet.
             await execute(embedded_engine_of(client), run.id, c.Cancel(client.person, "replaced by a new run"))
         return Interrupted(run.id, choice, await last_log_number(execution))
 
 
-async def _find(client: Client, workflow: Workflow[..., Any], data: bytes) -> RunSnapshot | None:
-    """Search the newest page of each status, so that a backlog of waiting runs neither hides one nor takes long."""
+async def _find(client: Client, workflow: Workflow[..., Any], input_json: bytes) -> RunSnapshot | None:
+    """Return the newest interrupted run of a workflow with this serialized input, or None if there is none.
+
+    Only the newest page of each status is searched, so that a backlog of waiting runs neither hides the run nor slows
+    the search.
+    """
     from osprotocol._engine.views.interrupted_runs import find_interrupted  # the engine is slow to import
 
     engine = embedded_engine_of(client)
@@ -78,10 +92,13 @@ async def _find(client: Client, workflow: Workflow[..., Any], data: bytes) -> Ru
         unfinished += (await engine.list_runs(run_filter, limits.PAGE_SIZE, None)).items
     unfinished.sort(key=lambda run: run.created_at, reverse=True)
     liveness = engine.store.liveness
-    return await engine.readers.read(lambda reader: find_interrupted(reader, liveness, unfinished, workflow, data))
+    return await engine.readers.read(
+        lambda reader: find_interrupted(reader, liveness, unfinished, workflow, input_json)
+    )
 
 
 async def _ask(run: RunSnapshot) -> Choice:
+    """Describe the run, and prompt until the user makes a choice. Raise `EOFError` if the input ends first."""
     state = "was interrupted" if run.worker is None else f"is unfinished in worker {clean(run.worker)}"
     say(f"Run {run.id} has the same input and {state} ({_describe(run)}).\n{_CHOICES}")
     terminal = Terminal()

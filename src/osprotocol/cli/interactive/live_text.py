@@ -14,6 +14,8 @@ class LiveText:
 
     def __init__(self) -> None:
         self._key: str | None = None
+        """The position of the step whose text was printed last. None means that the next text needs its step's name in
+        front."""
         self._is_mid_line = False
 
     async def follow(self, execution: Execution[Any]) -> None:
@@ -22,7 +24,8 @@ class LiveText:
             self.show(part)
 
     def show(self, part: Part) -> None:
-        """Print a part if it is text. Each step's text starts with the step's name."""
+        """Print a part if it is text, preceded by the step's name whenever the output switches to another step."""
+        # This part carries no data, and marks the end of a step's try.
         if part.ended:
             if part.key == self._key:
                 self.pause()
@@ -31,6 +34,7 @@ class LiveText:
                 self.pause()
                 write_piece(f"[{clean(part.step)}] ")
                 self._key = part.key
+            # The ellipsis stands for parts that were dropped because this reader was too slow.
             write_piece(("…" if part.missed else "") + clean(part.data, lines=True))
             self._is_mid_line = not part.data.endswith("\n")
 

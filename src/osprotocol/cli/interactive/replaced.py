@@ -1,4 +1,8 @@
-"""`ReplacedFollower`: follows the cancellation of a run that the user has chosen to restart."""
+"""Follows the cancellation of an interrupted run that the user has chosen to restart (see `interrupted.py`).
+
+To clean up and undo its steps, a cancelled run must first be replayed. The usual reason for a restart is that the code
+has changed, so the replay may not match the journal, and the run then opens an attention request about the mismatch.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +14,7 @@ from osprotocol.protocol.request import Request
 
 
 class ReplacedFollower(Follower):
-    """Offers to skip the cleanup if the code has changed, which is the usual reason for a restart."""
+    """A follower that responds to a mismatch by offering to cancel the run without its cleanup."""
 
     async def _prompt_user(self, request: Request) -> bool:
         if not is_about_mismatch(request.kind, request.payload):
@@ -21,6 +25,6 @@ class ReplacedFollower(Follower):
             return await super()._prompt_user(request)
         try:
             await self.execution.cancel("replaced by a new run", graceful=False)
-        except OSProtocolError as error:  # it has ended meanwhile, or its `before_cancel` objects
+        except OSProtocolError as error:  # The run has ended meanwhile, or its `before_cancel` vetoed the cancel.
             say(clean(error))
         return True

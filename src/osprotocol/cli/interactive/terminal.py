@@ -14,6 +14,7 @@ class Terminal:
 
     def __init__(self) -> None:
         self._buffer = b""
+        """The bytes that have been read from standard input but not yet returned as a line."""
 
     async def ask(self, question: str, *, fresh: bool = False) -> str | None:
         """Print a question and return the line that the user types; None at the end of the input (Ctrl-D).
@@ -22,7 +23,8 @@ class Terminal:
 
         Args:
             question: the prompt to print.
-            fresh: whether to discard what was typed before the question was shown; use it for decisions.
+            fresh: whether to discard what was typed before the question was shown. Use it for decisions, so that a
+                stray keystroke cannot answer.
         """
         if fresh:
             self.discard_input()
