@@ -83,8 +83,8 @@ def _check_unsuccessful(session: Session, run: RunSnapshot, target: str) -> None
         return
     advice = ""
     if not run.status.is_final and not session.is_remote:
-        worker_command = f"{session.command_prefix} worker {system.quote(target)}"
-        advice = f"it is {run.status.value}; if it was interrupted, repeat its 'osp run', or continue it with: {worker_command}"
+        worker = f"{session.command_prefix} worker {system.quote(target)}"
+        advice = f"it is {run.status.value}; if it was interrupted, repeat its 'osp run', or continue it with: {worker}"
     raise InvalidTransitionError(run.id, "retry", run.status.value, advice)
 
 
