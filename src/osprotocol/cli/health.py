@@ -1,4 +1,11 @@
-"""`HealthServer`: answers liveness and readiness probes for ``osp worker --health``."""
+"""Answers the liveness and readiness probes of an orchestrator, for ``osp worker --health``.
+
+``/healthz`` (liveness) fails when the process should be restarted. ``/readyz`` (readiness) fails whenever the worker
+cannot take runs, including while it starts or stops. Both return 200, or 503 with the reason as JSON.
+
+The HTTP server runs in threads, so that it can report a blocked event loop. It detects one through a heartbeat: a timer
+on the loop records the time every second.
+"""
 
 from __future__ import annotations
 
@@ -24,16 +31,17 @@ from osprotocol.cli.exits import CommandError, ExitCode
 
 _BEAT_S = 1.0
 _REQUEST_S = 5.0
+"""The socket timeout for one probe."""
 _MAX_PORT = 65_535
 
 _log = logging.getLogger("osprotocol")
 
 
 def read_address(text: str) -> tuple[str, int]:
-    """Return host and port of ``HOST:PORT``. ``PORT`` alone is on loopback, and ``:PORT`` on all interfaces.
+    """Return the host and port in ``HOST:PORT``. ``PORT`` alone means loopback, and ``:PORT`` means all interfaces.
 
     Raises:
-        CommandError: it has none of these forms.
+        CommandError: the text has none of these forms.
     """
     host, colon, port = text.strip().rpartition(":")
     is_port = port.isascii() and port.isdigit() and len(port) <= len(str(_MAX_PORT)) and int(port) <= _MAX_PORT
@@ -43,20 +51,23 @@ def read_address(text: str) -> tuple[str, int]:
 
 
 class HealthServer:
-    """Serves ``/healthz`` and ``/readyz`` from threads, so that it answers while the event loop is blocked.
+    """A context manager that serves ``/healthz`` and ``/readyz``.
 
-    Enter it on the event loop. Until `watch` is called, the worker is starting: alive, but not ready.
+    Create and enter it on the event loop, and call `watch` once the worker has started. Until then, the worker counts
+    as alive but not ready.
 
     Args:
-        host, port: where to listen; port 0 picks a free one.
-        stalled_s: after how long a blocked event loop is a failure.
+        host, port: where to listen; port 0 picks a free port.
+        stalled_s: how long the event loop may be blocked before the liveness probe fails.
 
     Attributes:
-        child_liveness_problem: returns why a process that the worker needs should be restarted, if it should.
-        child_readiness_problem: returns why that process takes no work, if it does not.
+        child_liveness_problem: an extra liveness check for a process that the worker depends on, which `cli/celery.py`
+            sets. It returns the reason for a failure, or None.
+        child_readiness_problem: the same for readiness.
+        url: the server's address, with the actual port.
 
     Raises:
-        CommandError: it cannot listen there.
+        CommandError: the server cannot listen at that address.
     """
 
     def __init__(self, host: str, port: int, stalled_s: float = limits.STALLED_WORKER_MS / 1_000) -> None:
@@ -77,6 +88,7 @@ class HealthServer:
         self.url = f"http://{f'[{host}]' if ':' in host else host}:{self._server.server_address[1]}"
 
     def __enter__(self) -> Self:
+        # The argument is how often, in seconds, `serve_forever` checks for a shutdown.
         threading.Thread(target=self._server.serve_forever, args=(0.1,), name="osprotocol-health", daemon=True).start()
         return self
 
@@ -87,7 +99,8 @@ class HealthServer:
         self._server.server_close()
 
     def watch(self, engine: EmbeddedEngine) -> None:
-        """Report the state of an engine whose worker has started."""
+        """Start the heartbeat, and from now on report the state of an engine whose worker has started."""
+        # Record a heartbeat before setting the engine, or a probe could mistake a slow start for a blocked loop.
         self._beat()
         self._engine = engine
 
@@ -103,7 +116,7 @@ class HealthServer:
         return self.child_liveness_problem()
 
     def readiness_problem(self) -> str | None:
-        """Return why the worker takes no runs now. The details of a database error go to the log only."""
+        """Return why the worker cannot take runs, or None if it can. Details of a database error go only to the log."""
         engine = self._engine
         if engine is None:
             return "starting"
@@ -114,8 +127,10 @@ class HealthServer:
         return self.liveness_problem() or self.child_readiness_problem() or self._database_problem(engine)
 
     def _database_problem(self, engine: EmbeddedEngine) -> str | None:
+        """Run the database check on the event loop, and block the probe's thread until there is a result."""
         check = asyncio.run_coroutine_threadsafe(self._readiness.problems(engine.problems), self._loop)
         try:
+            # The check limits itself to `TIMEOUT_S`, so a longer wait means that the loop is not running it.
             return "the database accepts no changes" if check.result(TIMEOUT_S + _BEAT_S) else None
         except TimeoutError:
             return "the event loop is blocked"
@@ -124,6 +139,8 @@ class HealthServer:
 
 
 class _Server(ThreadingTCPServer):
+    """A TCP server with a thread for each probe, on IPv4 or IPv6 as the host requires."""
+
     allow_reuse_address = system.NEEDS_REUSEADDR
     daemon_threads = True
 
@@ -141,7 +158,7 @@ class _Handler(BaseHTTPRequestHandler):
     timeout = _REQUEST_S
 
     def handle(self) -> None:
-        with contextlib.suppress(ConnectionError):  # the probe has given up
+        with contextlib.suppress(ConnectionError):  # The client has disconnected.
             super().handle()
 
     def do_GET(self) -> None:
@@ -165,4 +182,4 @@ class _Handler(BaseHTTPRequestHandler):
         self.do_GET()
 
     def log_message(self, format: str, *args: Any) -> None:
-        """Probes come every few seconds, and are not logged."""
+        """Suppress the access log of `BaseHTTPRequestHandler`, because probes arrive every few seconds."""

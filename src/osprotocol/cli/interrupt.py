@@ -1,4 +1,12 @@
-"""Ctrl-C and the signals that end a process: the first asks the command to stop, a second Ctrl-C stops it at once."""
+"""Handles Ctrl-C and the other stop signals for commands that execute runs.
+
+`Interrupts` turns signals into asyncio events that the command waits for. There are three cases:
+
+- The first signal normally requests a graceful stop, and sets a deadline at which the process exits regardless.
+- If the command can prompt the user, a first Ctrl-C sets no deadline. `interactive/follow.py` then asks whether to
+  cancel the run. Another kind of signal during that question requests the graceful stop.
+- A Ctrl-C after any earlier signal exits immediately.
+"""
 
 from __future__ import annotations
 
@@ -23,18 +31,18 @@ _DAY_S = 86_400
 
 
 class Interrupts:
-    """Signals of this process while the block lasts. Enter it before connecting, on the event loop.
+    """A context manager that handles this process's stop signals. Enter it on the event loop, before connecting.
 
     Args:
-        grace_s: the time that running steps have after the signal. Soon after it, the process ends in any case.
-        may_ask: Ctrl-C asks a person what to do, so it sets no deadline.
+        grace_s: how long running steps may continue after the signal. Soon afterward, the process exits regardless.
+        may_ask: whether the first Ctrl-C prompts the user instead of requesting a stop.
 
     Attributes:
-        received: the first signal, or the one that ended its question; None while there was none.
-        came: set when it came.
-        must_stop: set when a signal came that asks nobody.
-        on_question: called on the event loop right after a Ctrl-C that asks, before any task learns of it.
-        last_words: what a second Ctrl-C says before it stops the process.
+        received: the first signal, or the signal that ended the prompt after Ctrl-C; None before any signal.
+        came: set when any stop signal has arrived.
+        must_stop: set when a signal has arrived that does not prompt the user.
+        on_question: called on the event loop after a Ctrl-C that prompts, before `came` wakes any task.
+        last_words: the text that a second Ctrl-C prints after "stopped immediately".
     """
 
     def __init__(self, grace_s: float = limits.SHUTDOWN_GRACE_MS / 1_000, *, may_ask: bool = False) -> None:
@@ -45,7 +53,8 @@ class Interrupts:
         self.must_stop = asyncio.Event()
         self.on_question: Callable[[], None] = lambda: None
         self.last_words = ""
-        # The supervisor of --reload answers Ctrl-C with a SIGTERM, which can arrive before that Ctrl-C itself.
+        # With --reload, Ctrl-C reaches both this process and its supervisor, which reacts by sending SIGTERM. That can
+        # arrive first, and the SIGINT behind it must not count as a second signal.
         self._may_trail_sigterm = is_supervised()
         self._before: dict[signal.Signals, Any] = {}
 
@@ -57,36 +66,38 @@ class Interrupts:
         self._note_interruption = note_interruption
         self._loop = asyncio.get_running_loop()
         system.silence_signal_wakeups()
-        for number in STOP_SIGNALS:
-            if signal.getsignal(number) is signal.SIG_IGN:
-                continue  # as `nohup` and shells want it for what runs in the background
-            # Not loop.add_signal_handler: a second Ctrl-C must work even while code blocks the loop.
-            self._before[number] = set_handler(number, self._on_signal)
+        for signal_number in STOP_SIGNALS:
+            if signal.getsignal(signal_number) is signal.SIG_IGN:
+                continue  # `nohup` and shells ignore signals for background jobs on purpose.
+            # `loop.add_signal_handler` would not do, because a second Ctrl-C must work while code blocks the loop.
+            self._before[signal_number] = set_handler(signal_number, self._on_signal)
         return self
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        for number, handler in self._before.items():
-            signal.signal(number, handler)
+        for signal_number, handler in self._before.items():
+            signal.signal(signal_number, handler)
 
     async def wait_for_stop(self, *, quiet: bool) -> None:
-        """Wait until a worker is to stop, and say what becomes of its work unless `quiet`."""
+        """Wait for the signal that stops a worker. Unless `quiet`, print how long running steps have to finish."""
         self.last_words = "; the next worker continues the runs"
         await self.came.wait()
         if not quiet:
-            time = f"{self._grace_s:g} s" if self._grace_s < 2 * _DAY_S else f"{self._grace_s / _DAY_S:.0f} days"
-            say(f"stopping; running steps have {time} to finish, press Ctrl-C again to stop immediately")
+            grace_text = f"{self._grace_s:g} s" if self._grace_s < 2 * _DAY_S else f"{self._grace_s / _DAY_S:.0f} days"
+            say(f"stopping; running steps have {grace_text} to finish, press Ctrl-C again to stop immediately")
 
-    def _on_signal(self, number: int, frame: FrameType | None) -> None:
-        if number == signal.SIGINT and self._may_trail_sigterm:
+    def _on_signal(self, signal_number: int, frame: FrameType | None) -> None:
+        if signal_number == signal.SIGINT and self._may_trail_sigterm:
             self._may_trail_sigterm = False
-        elif self.received is not None and number == signal.SIGINT:
+        elif self.received is not None and signal_number == signal.SIGINT:
             self._stop_at_once()
             return
         if self.received is not None and not self.is_asking:
             return
-        self.received = signal.Signals(number)
+        # The terminal also sends Ctrl-C to programs that steps have started. The runtime is notified below, so that it
+        # does not record their death as a failure of the step.
+        self.received = signal.Signals(signal_number)
         self._note_interruption()
         if self.is_asking:
             self._loop.call_soon_threadsafe(self.on_question)
@@ -96,8 +107,9 @@ class Interrupts:
         self._loop.call_soon_threadsafe(self.came.set)
 
     def _stop_at_once(self) -> None:
-        # What is committed is committed, and the operating system gives the worker's lock back: another worker, or
-        # the next start, goes on from there. So there is nothing to tidy but the cursor and steps' programs.
+        # Exiting here is safe: commits are durable, and the operating system releases the worker's lock, so another
+        # worker or the next start continues the runs. Only the cursor and the programs that steps have started need
+        # cleanup.
         with suppress(OSError, ValueError):
             if sys.stderr.isatty():
                 os.write(sys.stderr.fileno(), _SHOW_CURSOR)
@@ -106,10 +118,10 @@ class Interrupts:
 
     @property
     def is_asking(self) -> bool:
-        """Whether a person decides what the signal does."""
+        """Whether the signal received is a Ctrl-C that prompts the user, rather than a request to stop."""
         return self._may_ask and self.received is signal.SIGINT
 
     @property
     def exit_code(self) -> int:
-        """What a process that such a signal ended exits with."""
+        """The shell's conventional exit code for the signal: 128 plus its number."""
         return 128 + (self.received or signal.SIGINT)

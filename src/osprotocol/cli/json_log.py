@@ -1,4 +1,9 @@
-"""``--log-format json``: everything that the process logs, or writes to `sys.stderr`, as one JSON object a line."""
+"""Implements ``--log-format json``: everything that the process logs or writes to `sys.stderr` becomes JSON lines.
+
+A log collector needs every line to be a JSON object, including lines from the user's own handlers, ``print`` calls,
+warnings and uncaught exceptions. `log_as_json`, which `log_output.py` calls, patches each of those sources. `to_line`
+formats a record and redacts its secrets.
+"""
 
 from __future__ import annotations
 
@@ -23,30 +28,36 @@ from osprotocol._values.redaction import MASK, is_secret_field, redact_text
 from osprotocol.cli import output
 
 _NOT_FIELDS = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "color_message", "is_alert"}
+"""Record attributes that are not copied to the JSON: the standard ones, and those that formatters, uvicorn and our
+alerts add."""
 _OWN_FIELDS = ("time", "level", "logger", "error_class", "stack")
+"""Fields that `to_line` writes itself. A record attribute with such a name gets the prefix ``extra_``."""
 _MAX_DEPTH = 10
 _MAX_ITEMS = 1_000
 _MAX_BITS = 1_000
-"""Parsers reject larger numbers, and Python refuses to print much larger ones."""
+"""The size of the largest integer written as a number. Parsers reject larger ones, and Python cannot print huge
+ones."""
 
 
 def to_line(record: logging.LogRecord) -> str:
     """Return a record as JSON without secrets. What `extra` has added becomes fields."""
-    message, given = _message_of(record), dict(vars(record))
-    if type(record.msg) is dict and not record.args and "event" in record.msg:  # from structlog
-        given |= {f"extra_{name}" if name in _NOT_FIELDS else name: one for name, one in record.msg.items()}
-        message = format_safely(str, given.pop("event"))
+    message, attributes = _message_of(record), dict(vars(record))
+    # structlog passes a dict as the message, with the text under "event".
+    if type(record.msg) is dict and not record.args and "event" in record.msg:
+        attributes |= {f"extra_{name}" if name in _NOT_FIELDS else name: value for name, value in record.msg.items()}
+        message = format_safely(str, attributes.pop("event"))
     fields: dict[str, Any] = {
         "time": to_iso(int(record.created * US_PER_S)),
         "level": record.levelname,
         "logger": record.name,
         "message": message,
     }
-    for name, value in given.items():
+    for name, value in attributes.items():
         if name not in _NOT_FIELDS and value is not None and not str(name).startswith("_"):
             fields[f"extra_{name}" if name in _OWN_FIELDS else name] = value
     tracer = current_tracer() if "run_id" in fields and not hasattr(record, "is_alert") else None
     if tracer is not None and (context := tracer.current_context()) is not None:
+        # The context is a W3C traceparent: version-trace-span-flags.
         _, trace_id, span_id, *_ = context.split("-")
         fields |= {} if "trace_id" in fields else {"trace_id": trace_id, "span_id": span_id}
     stack = record.exc_text
@@ -61,47 +72,58 @@ def to_line(record: logging.LogRecord) -> str:
 def _message_of(record: logging.LogRecord) -> str:
     try:
         return record.getMessage()
-    except Exception:  # noqa: BLE001 - a template that does not fit its arguments still tells something
+    except Exception:  # noqa: BLE001 - a template that does not fit its arguments is still worth logging
         return f"{format_safely(str, record.msg)} {format_safely(str, record.args)}"
 
 
-def _plain(value: object, outer: tuple[int, ...]) -> Any:
-    """Return any value as one that JSON has, redacted. `outer` has the ids of the containers that it is in."""
+def _plain(value: object, ancestor_ids: tuple[int, ...]) -> Any:
+    """Convert any value to redacted JSON data. Unknown types and containers that are too large or deep become text.
+
+    `ancestor_ids` has the ids of the containers around the value, to detect cycles and limit the depth.
+    """
     if value is None or (isinstance(value, float) and math.isfinite(value)):
         return value
     if isinstance(value, int) and value.bit_length() <= _MAX_BITS:
         return value
-    if id(value) in outer:
+    if id(value) in ancestor_ids:
         return "<recursion>"
-    inner = *outer, id(value)
-    with suppress(Exception):  # the class is the user's, or another thread changes the value
-        if len(outer) < _MAX_DEPTH and isinstance(value, Mapping) and len(value) <= _MAX_ITEMS:
+    path_ids = *ancestor_ids, id(value)
+    with suppress(Exception):  # A user's class may raise, or another thread may change the value.
+        if len(ancestor_ids) < _MAX_DEPTH and isinstance(value, Mapping) and len(value) <= _MAX_ITEMS:
             return {
-                redact_text(format_safely(str, name)): MASK if is_secret_field(name, one) else _plain(one, inner)
-                for name, one in value.items()
+                redact_text(format_safely(str, name)): MASK
+                if is_secret_field(name, member)
+                else _plain(member, path_ids)
+                for name, member in value.items()
             }
-        if len(outer) < _MAX_DEPTH and isinstance(value, list | tuple | set | frozenset) and len(value) <= _MAX_ITEMS:
-            return [_plain(one, inner) for one in value]
+        if (
+            len(ancestor_ids) < _MAX_DEPTH
+            and isinstance(value, list | tuple | set | frozenset)
+            and len(value) <= _MAX_ITEMS
+        ):
+            return [_plain(member, path_ids) for member in value]
     return redact_text(format_safely(str, value), fully=True)
 
 
 def _line_of(text: str, level: int, logger: str = "osprotocol") -> str:
+    """Return plain text as a line of the JSON log."""
     return to_line(logging.LogRecord(logger, level, "", 0, text, None, None))
 
 
 class _JsonStream(io.TextIOBase):
-    """Stands in for `sys.stderr`: each line that is written to it becomes the message of a record."""
+    """A replacement for `sys.stderr` that wraps the text written to it in JSON records, once a line is complete."""
 
     def __init__(self, stream: TextIO) -> None:
         self.stream = stream
         self._lock = threading.RLock()
-        self._unfinished: dict[int, str] = {}  # by thread, since `print` writes a line in pieces
+        self._unfinished: dict[int, str] = {}
+        """The incomplete last line of each thread, by thread id. `print` writes a line in several pieces."""
 
     def write_line(self, line: str, stream: TextIO | None = None) -> None:
-        """Write JSON as it is."""
+        """Write a line that is already JSON to `stream`, by default the original standard error."""
         stream = stream or self.stream
         if not line.isascii() and output.has_legacy_encoding(stream):
-            line = "".join(one if one.isascii() else json.dumps(one)[1:-1] for one in line)
+            line = "".join(character if character.isascii() else json.dumps(character)[1:-1] for character in line)
         with self._lock, suppress(OSError, ValueError):  # the stream is closed
             stream.write(line + "\n")
             stream.flush()
@@ -137,40 +159,44 @@ class _JsonStream(io.TextIOBase):
 
 
 def log_as_json() -> ExitStack:
-    """Switch the process to JSON. Closing what this returns undoes it.
+    """Switch the process's log to JSON, and return a stack whose `close` switches it back.
 
-    The program's own handlers for standard error and output keep their levels and filters, and write JSON too. Since it
-    may add them at any time, this replaces the method of their class.
+    The program's own handlers for standard error and standard output keep their levels and filters, but write JSON too.
+    The program may add handlers at any time, so this patches `logging.StreamHandler.emit` on the class.
     """
-    stream, undo, emit_text = _JsonStream(sys.stderr), ExitStack(), logging.StreamHandler.emit
+    stream, undo, original_emit = _JsonStream(sys.stderr), ExitStack(), logging.StreamHandler.emit
 
     def emit(handler: logging.StreamHandler[Any], record: logging.LogRecord) -> None:
         is_stdout = handler.stream is sys.stdout
         if not is_stdout and handler.stream not in (stream, stream.stream, sys.__stderr__):
-            emit_text(handler, record)
-        elif not hasattr(record, "_osp_is_written"):  # several handlers may get it
+            # Handlers that write elsewhere, such as to a file, keep their own format.
+            original_emit(handler, record)
+        elif not hasattr(record, "_osp_is_written"):  # Write a record once, even if several handlers get it.
             vars(record)["_osp_is_written"] = True
             try:
                 stream.write_line(to_line(record), sys.stdout if is_stdout else None)
             except Exception:  # noqa: BLE001 - logging never raises into the code that logs
                 handler.handleError(record)
 
-    def replace(holder: object, name: str, value: object) -> None:
-        undo.callback(setattr, holder, name, getattr(holder, name))
-        setattr(holder, name, value)
+    def replace(owner: object, name: str, value: object) -> None:
+        undo.callback(setattr, owner, name, getattr(owner, name))
+        setattr(owner, name, value)
 
     replace(logging.StreamHandler, "emit", emit)
     replace(sys, "stderr", stream)
     replace(sys, "excepthook", lambda kind, error, stack: _log_uncaught("uncaught exception", kind, error, stack))
     replace(sys, "unraisablehook", _on_unraisable)
     replace(threading, "excepthook", _on_thread_error)
+    # These two hooks cover our own output outside `logging`: `say`, and the last line before a forced exit.
     replace(terminal_text, "log_line", lambda text, level: stream.write_line(_line_of(text, level)))
     replace(process_exit, "format_line", lambda text: _line_of(text.strip(), logging.WARNING))
-    # Without a handler of its own, `captureWarnings` would add one that prints nothing.
+    # If the logger "py.warnings" had no handler, Python would add a `NullHandler`, and warnings would be lost.
     warnings, handler = logging.getLogger("py.warnings"), logging.StreamHandler(stream)
     warnings.addHandler(handler)
     undo.callback(warnings.removeHandler, handler)
-    keep_enabled("py.warnings", "stderr")  # in the text format, these lines need no logger
+    # In the text format these lines bypass `logging`, so the program's logging configuration must not disable them
+    # here.
+    keep_enabled("py.warnings", "stderr")
     logging.captureWarnings(True)
     undo.callback(logging.captureWarnings, False)
     return undo

@@ -1,4 +1,9 @@
-"""Prints `logging` records to standard error while a command executes runs, without any logging configuration."""
+"""Prints `logging` records to standard error while a command executes runs, without any logging configuration.
+
+Commands such as `osp worker` call `show_warnings`. Commands that follow one run use `BackgroundLogHandler` instead. The
+user's program may have handlers of its own, so the handlers here skip the records that those have printed
+(`is_printed`, from `_foundation/root_handler.py`). The option ``--log-format`` is defined here too.
+"""
 
 from __future__ import annotations
 
@@ -25,15 +30,19 @@ class Format(StrEnum):
     JSON = "json"
 
 
-def _use_format(context: typer.Context, chosen: Format) -> Format:
-    """Apply the option before all others, so that their errors have the format too."""
-    if chosen == Format.JSON and context.parent is not None:  # without a parent, the options are only being parsed
+def _use_format(context: typer.Context, log_format: Format) -> Format:
+    """Switch to the JSON log if it was chosen.
+
+    Typer calls this before it processes other options, because the option is eager. Their errors are then JSON too.
+    """
+    if log_format == Format.JSON and context.parent is not None:  # without a parent, the options are only being parsed
         from osprotocol.cli.json_log import log_as_json
 
         undo = log_as_json()
+        # When `osp` is called from another program, such as a test, restore that program's logging afterward.
         if not process_exit.is_ours:
             context.parent.call_on_close(undo.close)
-    return chosen
+    return log_format
 
 
 LogFormat = Annotated[
@@ -64,7 +73,11 @@ class _StderrHandler(RootHandler):
         self.setFormatter(logging.Formatter(log_format))
 
     def filter(self, record: logging.LogRecord) -> bool:
-        """Pass a run's record unless it is printed, and another only if it reaches no handler, like ``lastResort``."""
+        """Return whether to print a record.
+
+        A record that another handler has printed is skipped. Otherwise, a record about a run is always printed, and any
+        other record only if it reaches no other handler, as with ``logging.lastResort``.
+        """
         if is_printed(record) or not super().filter(record):
             return False
         if hasattr(record, "run_id"):
@@ -73,7 +86,7 @@ class _StderrHandler(RootHandler):
         return all(handler is self for logger in loggers for handler in logger.handlers)
 
     def emit(self, record: logging.LogRecord) -> None:
-        """Write the record."""
+        """Print the record with secrets redacted and control characters escaped."""
         try:
             text = redact_text(self.format(record), fully=True)
         except Exception:  # noqa: BLE001 - logging never raises into the code that logs
@@ -84,7 +97,10 @@ class _StderrHandler(RootHandler):
 
 
 def show_warnings() -> logging.Handler:
-    """Print warnings and errors with a timestamp, unless the loaded program configured logging. Return the handler."""
+    """Install a root handler that prints warnings and errors with a timestamp, and return the handler.
+
+    In the text format, the handler is not installed if the user's program has already configured the root logger.
+    """
     is_json = terminal_text.log_line is not None
     handler = _JsonHandler() if is_json else _StderrHandler("%(asctime)s %(message)s")
     if is_json or not logging.getLogger().handlers:
@@ -93,14 +109,16 @@ def show_warnings() -> logging.Handler:
 
 
 class BackgroundLogHandler(_StderrHandler):
-    """Prints the records that are not about the followed run. The command displays that run's log itself.
+    """Prints the records that are not about the followed run, whose log the command displays itself.
 
-    Use it as a context manager. Records are buffered until the run has an id, because they cannot be filtered before.
+    Enter it as a context manager before connecting, and call `follow` once the run has an id. Until then records are
+    buffered, because they cannot be filtered yet.
     """
 
     def __init__(self) -> None:
         super().__init__("%(message)s")
         self._run_id: str | None = None
+        """The id of the followed run. It is None until `follow` is called, and "" if the command never got a run."""
         self._buffer: list[tuple[str | None, logging.LogRecord]] = []
 
     def follow(self, run_id: str | None) -> None:

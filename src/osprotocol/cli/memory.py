@@ -1,4 +1,4 @@
-"""The memory of a process that runs for months."""
+"""Limits the memory growth of long-lived processes, for `osp worker` and `osp serve`."""
 
 from __future__ import annotations
 
@@ -6,14 +6,14 @@ import contextlib
 import ctypes
 
 _ARENA_MAX = -8
-"""M_ARENA_MAX of ``malloc.h``."""
+"""The ``mallopt`` parameter M_ARENA_MAX from glibc's ``malloc.h``."""
 
 
 def share_memory() -> None:
-    """Let all threads of this process allocate from one heap. Call it before there are any.
+    """Make all threads of this process allocate from a single malloc arena. Call this before starting any thread.
 
-    By default, glibc gives each thread a heap of its own. What one of them frees the others cannot use, so a server
-    with live streams grew from 80 to 200 MB. Other C libraries have no such heaps.
+    By default, glibc gives threads separate arenas, and memory freed in one arena cannot be reused in another. That
+    made a server with live streams grow from 80 to 200 MB. With other C libraries, this does nothing.
     """
     with contextlib.suppress(AttributeError, OSError, TypeError):  # no such function, or no such library
         ctypes.CDLL(None).mallopt(_ARENA_MAX, 1)

@@ -1,4 +1,8 @@
-"""The option ``--queue`` of the commands that execute runs."""
+"""The option ``--queue``, and which workflows and queues a worker serves as a result.
+
+A workflow declares a queue, but a single run can be started in another queue. Without the option, a worker serves only
+the default queue. A *target* is a command-line argument that names a module or one of its workflows (see `target.py`).
+"""
 
 from __future__ import annotations
 
@@ -24,12 +28,12 @@ Queues = Annotated[
 
 
 class Served(NamedTuple):
-    """What a worker executes.
+    """The queues and workflows that a worker serves.
 
     Attributes:
-        queues: for `connect`; None without the option.
-        workflows: those whose runs it executes.
-        left_out: the queues of its other workflows.
+        queues: the value for the argument ``queues`` of `connect`; None without ``--queue``.
+        workflows: the names of the workflows whose runs the worker executes.
+        left_out: the queues of imported workflows that the worker does not serve. It is empty with ``--queue``.
     """
 
     queues: list[str] | None
@@ -38,28 +42,39 @@ class Served(NamedTuple):
 
     @property
     def notice(self) -> str:
-        """Says which queues it leaves to other workers."""
-        everything = ",".join(sorted({*self.left_out, *(known_workflows()[name].queue for name in self.workflows)}))
-        return f"not executing runs of queue {', '.join(self.left_out)}; to include them, use --queue {everything}"
+        """A message that names the queues in `left_out`, and the option that would include them."""
+        all_queues = ",".join(sorted({*self.left_out, *(known_workflows()[name].queue for name in self.workflows)}))
+        return f"not executing runs of queue {', '.join(self.left_out)}; to include them, use --queue {all_queues}"
 
 
-def served_by(targets: Sequence[str], selected: frozenset[str] | None, given: list[str] | None) -> Served:
-    """Return what a worker executes, once its targets are imported.
+def served_by(targets: Sequence[str], selected: frozenset[str] | None, queue_options: list[str] | None) -> Served:
+    """Return the queues and workflows that a worker serves. Call this after importing its targets.
+
+    Args:
+        targets: the worker's targets.
+        selected: the names of the workflows that the targets select; None for all imported workflows.
+        queue_options: the values of ``--queue``; None or empty without the option.
 
     Raises:
         InvalidOptionError: a queue has an invalid name.
-        CommandError: there is no target, or one names a workflow of another queue.
+        CommandError: ``--queue`` has no target, or is missing although a target names a workflow of another queue.
     """
     if not targets:
-        if given:
+        if queue_options:
             raise CommandError("--queue needs a TARGET with the workflows of that queue")
         return Served(None, [], [])
-    queues, known = chosen_queues(given or None, "--queue"), known_workflows()
-    for one in named_workflows(targets):
-        if one.queue not in queues and not given:
-            raise CommandError(f"workflow {one.name!r} is in queue {one.queue!r}; add --queue {one.queue}")
-    names = sorted(selected or known)
-    left_out = sorted({one.queue for one in known.values()} - queues) if not given else []
-    declared = [name for name in names if known[name].queue in queues]
-    is_for_any = given and (not declared or queues - {DEFAULT_QUEUE, *known_queues()})  # starts choose such a queue
-    return Served(sorted(queues) if given else None, names if is_for_any else declared, left_out)
+    queues, workflow_by_name = chosen_queues(queue_options or None, "--queue"), known_workflows()
+    for workflow in named_workflows(targets):
+        if workflow.queue not in queues and not queue_options:
+            raise CommandError(
+                f"workflow {workflow.name!r} is in queue {workflow.queue!r}; add --queue {workflow.queue}"
+            )
+    names = sorted(selected or workflow_by_name)
+    left_out = sorted({workflow.queue for workflow in workflow_by_name.values()} - queues) if not queue_options else []
+    names_in_queues = [name for name in names if workflow_by_name[name].queue in queues]
+    # A queue that the workflows do not declare gets only runs that were explicitly started in it, and those can belong
+    # to any workflow.
+    serves_any_workflow = queue_options and (not names_in_queues or queues - {DEFAULT_QUEUE, *known_queues()})
+    return Served(
+        sorted(queues) if queue_options else None, names if serves_any_workflow else names_in_queues, left_out
+    )

@@ -1,4 +1,8 @@
-"""``--reload``: runs the same command line in a child process, and restarts it when Python files change."""
+"""Implements ``--reload``: runs the same command line in a child process, and restarts it when Python files change.
+
+The original process becomes the *supervisor*, which only watches files. The child parses ``--reload`` as well, so a
+command calls `supervise` only if `is_supervised` is false.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +25,9 @@ from osprotocol.cli.output import say
 from osprotocol.cli.target import target_files
 
 _SUPERVISED = "_OSP_RELOAD_SUPERVISED"
+"""The environment variable that marks a process as the supervisor's child."""
 _CHECK_MS = 200
+"""How often the supervisor checks whether the child has exited, while no file changes."""
 
 Reload = Annotated[
     bool,
@@ -31,8 +37,9 @@ Reload = Annotated[
 
 @cache
 def is_supervised() -> bool:
-    """Return whether this process is the child of `supervise`, which can stop it from then on."""
-    # The programs of steps must not inherit it. The parent's id would not do: a launcher may stand in between.
+    """Return whether this process is the child of `supervise`. The first call also lets the supervisor stop it."""
+    # Remove the variable, so that programs started by steps do not inherit it; the cache keeps the answer. Comparing
+    # the parent's process id would not work, because a launcher may stand between the two processes.
     if os.environ.pop(_SUPERVISED, None) is None:
         return False
     system.heed_supervisor()
@@ -40,19 +47,19 @@ def is_supervised() -> bool:
 
 
 def supervise(targets: list[str] | None) -> int:
-    """Run this process's command line until a signal stops it, and return the child's last exit code.
+    """Run this process's command line in a child until a signal arrives, and return the child's last exit code.
 
-    A child is stopped as in a deploy, by SIGTERM, so its steps may finish and no run counts it as a crash. A child that
-    ends by itself, as after a syntax error, is started again at the next change.
+    The child is stopped with SIGTERM, as in a deployment, so its steps may finish and no run counts the restart as a
+    crash. A child that exits by itself, such as after a syntax error, is started again at the next change.
     """
     require_extra("reload", "--reload")
     import watchfiles
 
     stop, child = threading.Event(), _Child()
 
-    for number in STOP_SIGNALS:
-        if signal.getsignal(number) is not signal.SIG_IGN:
-            signal.signal(number, lambda *_: stop.set())
+    for signal_number in STOP_SIGNALS:
+        if signal.getsignal(signal_number) is not signal.SIG_IGN:
+            signal.signal(signal_number, lambda *_: stop.set())
     folders = _folders_of(targets or [])
     changes = watchfiles.watch(
         *folders,
@@ -62,7 +69,9 @@ def supervise(targets: list[str] | None) -> int:
         yield_on_timeout=True,
         ignore_permission_denied=True,
     )
-    for changed in changes:  # the first comes when the files are watched, so no edit after the start is missed
+    # `watchfiles` yields an empty set after each timeout. The child starts only at the first yield, when the files are
+    # already being watched, so no edit after its start is missed.
+    for changed in changes:
         if changed:
             say(f"{', '.join(sorted({_shown(Path(path)) for _, path in changed})[:3])} changed; restarting")
         if changed or child.process is None:
@@ -74,19 +83,23 @@ def supervise(targets: list[str] | None) -> int:
 
 
 def _shown(file: Path) -> str:
-    here = Path.cwd()
-    return os.path.relpath(file) if file.drive == here.drive else str(file)
+    """Return a path relative to the working directory, or unchanged if it is on another Windows drive."""
+    working_directory = Path.cwd()
+    return os.path.relpath(file) if file.drive == working_directory.drive else str(file)
 
 
 def _folders_of(targets: list[str]) -> list[Path]:
     """Return the working directory, and the folders of target files outside it."""
-    here = Path.cwd()
+    working_directory = Path.cwd()
     files = [file.resolve() for file in target_files(targets)]
-    return [here, *{file.parent for file in files if file.is_file() and not file.is_relative_to(here)}]
+    return [
+        working_directory,
+        *{file.parent for file in files if file.is_file() and not file.is_relative_to(working_directory)},
+    ]
 
 
 class _Child:
-    """The process that does the work."""
+    """The child process that executes the command. `process` is None until the first start."""
 
     def __init__(self) -> None:
         self.process: subprocess.Popen[bytes] | None = None
@@ -95,19 +108,22 @@ class _Child:
 
     def start(self) -> None:
         command = [sys.executable, *sys.orig_argv[1:]]
+        # The child inherits the variables from --env-file, and must not read those files again: one may be a pipe.
         environment = {**os.environ, _SUPERVISED: "1", ALREADY_APPLIED: "1"}
         self._is_reported = False
         self.process, self._ask_to_stop = system.start_supervised(command, environment)
 
     def report_exit(self) -> None:
+        """Print a notice, once, if the child has exited by itself."""
         if self.process is not None and not self._is_reported and self.process.poll() is not None:
             self._is_reported = True
             say(f"ended with exit code {self.process.returncode}; waiting for a change")
 
     def stop(self) -> int:
-        """Stop it in order, and return its exit code."""
+        """Ask the child to stop gracefully, wait for it, and return its exit code; 0 if it was never started."""
         if self.process is None:
             return 0
-        self._ask_to_stop()  # harmless after the Ctrl-C that it got from the terminal
+        self._ask_to_stop()  # This is harmless if the child has also received Ctrl-C from the terminal.
         code = self.process.wait()
+        # `subprocess` reports death by signal N as -N, and shells report it as 128 + N.
         return code if code >= 0 else 128 - code

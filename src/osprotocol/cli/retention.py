@@ -1,4 +1,7 @@
-"""The option ``--keep`` of the commands that run until they are stopped."""
+"""The option ``--keep``, with which a long-running command such as `osp worker` deletes old runs.
+
+`read_keep` parses the option, and `pruning` deletes the runs in the background.
+"""
 
 from __future__ import annotations
 
@@ -25,10 +28,10 @@ Keep = Annotated[
 
 
 def read_keep(text: str | None) -> timedelta | None:
-    """Return the retention period; None without the option.
+    """Parse ``--keep`` into the retention period. Return None, which keeps runs forever, if the option was omitted.
 
     Raises:
-        CommandError: it is not a positive duration with a unit.
+        CommandError: the text is not a positive duration with a unit.
     """
     if text is None:
         return None
@@ -41,10 +44,11 @@ def read_keep(text: str | None) -> timedelta | None:
 
 
 def pruning(client: Client, keep: timedelta | None) -> AbstractAsyncContextManager[object]:
-    """Delete old runs while the block lasts, if there is a retention period."""
+    """Return a context manager that periodically deletes runs that ended more than `keep` ago; a no-op for None."""
     if keep is None:
         return nullcontext()
     from osprotocol._services.pruner import Pruner
 
     engine = embedded_engine_of(client)
+    # `spares_kept` skips the runs that have their own `keep=` option.
     return Pruner(engine.database, partial(engine.prune, spares_kept=True), keep)
