@@ -1,6 +1,8 @@
-"""What `osp` prints: the wire form, plain text for pipes, tables for people.
+"""The output functions of `osp`: JSON for ``--json``, plain text for pipes, and tables for terminals.
 
-Commands import all their output functions from here, including those that they share with scripts.
+Data goes to standard output through the ``write`` functions, and messages for people go to standard error through
+`say`. Both escape control characters and mask passwords in URLs; wrap a text in `Exact` to keep the passwords. Commands
+import all their output functions from here, including those re-exported from `_terminal/text.py`, which scripts share.
 """
 
 from __future__ import annotations
@@ -31,45 +33,48 @@ if TYPE_CHECKING:
 
 
 def to_json(value: Any) -> str:
-    """One line of JSON. What `clean` escapes is escaped here too, in JSON's own way, so it stays the same JSON."""
+    """Return a value as one line of JSON, marked as `Exact`. A `Wire` model is written as the HTTP API sends it.
+
+    Invisible characters get JSON escapes. Otherwise `clean` would escape them on output, and break the JSON.
+    """
     wire = value.to_wire() if isinstance(value, Wire) else value
     text = json.dumps(wire, ensure_ascii=has_legacy_encoding(sys.stdout, sys.stderr), allow_nan=False)
     return Exact(replace_invisible(text, lambda character: json.dumps(character)[1:-1]))
 
 
 def has_legacy_encoding(*streams: TextIO | None) -> bool:
-    """Whether one of them is not UTF-8, like a pipe on Windows. JSON then survives only as ASCII."""
+    """Return whether any of the streams is not UTF-8, like a pipe on Windows. JSON must then be written as ASCII."""
     encodings = {getattr(stream, "encoding", None) or "utf-8" for stream in streams}
     return any(codecs.lookup(encoding).name != "utf-8" for encoding in encodings)
 
 
 def pretty(value: Any) -> str:
-    """A result or payload for people: text as it is, anything else as indented JSON."""
+    """Format a result or payload for people: a string without quotes, and anything else as indented JSON."""
     if isinstance(value, str):
         return clean(value, lines=True)
     return clean(json.dumps(value, ensure_ascii=has_legacy_encoding(sys.stdout), indent=2), lines=True)
 
 
 def write_value(value: Any) -> None:
-    """A value alone, on standard output. A pipe gets it exactly, because a program may read it."""
+    """Print a single value to standard output. In a pipe, passwords are not masked, because a program may need them."""
     write(pretty(value) if on_terminal() else Exact(pretty(value)))
 
 
 def write(text: str) -> None:
-    """A line of data, on standard output, at once."""
+    """Print a line of data to standard output, and flush it."""
     with writing_output():
         print(for_terminal(text), flush=True)
 
 
 def write_piece(text: str) -> None:
-    """Data that goes on in the same line, on standard output, at once."""
+    """Print data to standard output without ending the line, and flush it."""
     with writing_output():
         print(for_terminal(text), end="", flush=True)
 
 
 @contextmanager
 def writing_output() -> Iterator[None]:
-    """Around a write to standard output: raises `BrokenPipeError` on every system if the reader is gone."""
+    """Wrap a write to standard output, so that a closed pipe raises `BrokenPipeError` on every operating system."""
     try:
         yield
     except OSError as error:
@@ -79,34 +84,40 @@ def writing_output() -> Iterator[None]:
 
 
 def on_terminal() -> bool:
-    """Whether standard output is a terminal."""
+    """Return whether standard output is a terminal."""
     return is_terminal(sys.stdout)
 
 
-def write_table(titles: Sequence[str], rows: Sequence[Sequence[object]], nothing: str) -> None:
-    """Rows as a table in a terminal; in a pipe one line each, columns parted by tabs, without titles."""
+def write_table(titles: Sequence[str], rows: Sequence[Sequence[object]], empty_message: str) -> None:
+    """Print rows as a table in a terminal, and as tab-separated lines without titles in a pipe.
+
+    If there are no rows, a terminal shows `empty_message`, and a pipe gets nothing.
+    """
     cells = [[clean("" if cell is None else cell) for cell in row] for row in rows]
     if not on_terminal():
         for row in cells:
             write("\t".join(row))
         return
     if not cells:
-        say(nothing)
+        say(empty_message)
         return
     from rich.console import Console
     from rich.table import Table
     from rich.text import Text
 
     table = Table(box=None, pad_edge=False, header_style="bold")
-    for number, title in enumerate(titles):
-        table.add_column(title, no_wrap=number == 0, overflow="fold")
+    for column_index, title in enumerate(titles):
+        table.add_column(title, no_wrap=column_index == 0, overflow="fold")
     for row in cells:
         table.add_row(*(Text(for_terminal(cell)) for cell in row))
     Console().print(table)
 
 
 def write_facts(facts: dict[str, object], *, name_width: int = 0) -> None:
-    """Print one aligned ``name: value`` line for each fact that is not empty. Names get at least `name_width`."""
+    """Print an aligned ``name: value`` line for each value that is neither None nor "".
+
+    `name_width` is the minimum width of the names, which lets several calls align with each other.
+    """
     width = max(name_width, *map(len, facts)) + 2
     for name, fact in facts.items():
         if fact not in (None, ""):
@@ -114,16 +125,22 @@ def write_facts(facts: dict[str, object], *, name_width: int = 0) -> None:
 
 
 def report_truncation(id: str, name: str, large: LargeValue | None) -> None:
-    """Print how to get the full value, if only its beginning was shown."""
+    """Print the command that shows a whole value, if only a preview was shown.
+
+    Args:
+        id: the id of the run or request that has the value.
+        name: the value's name for ``osp show --value``, such as ``input``, ``result`` or a step's key.
+        large: the description of the full value; None if the value was shown whole.
+    """
     if large is not None:
         say(f"{name}: the beginning of {large.size:,} bytes; 'osp show {id} --value {name}' prints all of it")
 
 
 def when(moment: datetime | None) -> str:
-    """How long ago, or in how long, for a terminal; the instant itself in a pipe."""
+    """Format a time as ``5m ago`` or ``in 2h`` for a terminal, and as ISO 8601 for a pipe. Return "" for None."""
     if moment is None:
         return ""
     if not on_terminal():
         return instant(moment)
-    passed = so_far(moment)
-    return f"{duration(passed)} ago" if passed >= timedelta() else f"in {duration(-passed)}"
+    elapsed = so_far(moment)
+    return f"{duration(elapsed)} ago" if elapsed >= timedelta() else f"in {duration(-elapsed)}"

@@ -1,4 +1,8 @@
-"""The list of all commands in their groups, and ``osp --help``, which shows it."""
+"""The table of all commands, and the layout of ``osp --help``.
+
+Add each new top-level command to `COMMANDS_BY_HEADING`. Besides ordering the help, that table lets `app.py` import only
+the modules of the command that is being run, which keeps startup fast.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +38,7 @@ COMMANDS_BY_HEADING: Final[dict[str, dict[str, tuple[str, ...]]]] = {
         "migrate": ("maintenance",),
     },
 }  # fmt: skip
-"""Every command in the order of the help, with the modules of `cli.commands` whose import registers it."""
+"""Help heading -> command name -> the modules of `cli.commands` whose import registers the command, in help order."""
 
 EXAMPLES: Final = (
     ("osp run flow.py:publish Tokyo", "Run the workflow publish of flow.py."),
@@ -44,7 +48,10 @@ EXAMPLES: Final = (
 
 
 class Overview(TyperGroup):
-    """The command `osp` itself. Its help has examples, then the commands in groups, then the options."""
+    """The top-level command `osp`, whose help shows examples, then the commands in groups, then the options.
+
+    Typer calls `format_options` after it has written the usage line and the description.
+    """
 
     def format_options(self, ctx: Any, formatter: Any) -> None:
         """Write the part of the help that follows the description."""
@@ -60,7 +67,7 @@ class Overview(TyperGroup):
     def format_commands(self, ctx: Any, formatter: Any) -> None:
         """Write a section for each group of commands. The summaries of all groups start in the same column."""
         name_width = max(map(len, self.commands))
-        summary_width = formatter.width - name_width - 6  # as Typer leaves for indentation and spacing
+        summary_width = formatter.width - name_width - 6  # Typer also reserves 6 columns for spacing.
         for heading, names in COMMANDS_BY_HEADING.items():
             rows = [(name.ljust(name_width), self.commands[name].get_short_help_str(summary_width)) for name in names]
             with formatter.section(heading):

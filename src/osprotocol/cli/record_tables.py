@@ -1,7 +1,10 @@
-"""Lays out a payload that has lists of records, for a person who must see all of it before approving.
+"""Lays out a payload that contains lists of records, for a person who must see all of it before approving.
 
-Nothing is cut, and different values never look the same: a text is quoted unless it can only be read as itself, and
-only a missing field is blank. Records that do not fit side by side are listed field by field.
+A *record* is a JSON object in a list of objects, such as a line of an invoice. Records are shown as a table if that
+fits, and otherwise one below the other.
+
+The layout must never mislead the approver. Nothing is truncated, and different values never look the same: a string is
+quoted unless it can only be read as itself, and only a missing field is blank.
 """
 
 from __future__ import annotations
@@ -20,12 +23,14 @@ _PIPE_WIDTH = 200
 _LOOKS_LIKE_SYNTAX = re.compile(r'\A["\[{ ]|\A- | \Z|  ')
 """Matches a text that could be taken for JSON, for the start of a record, or for the gap between two columns."""
 _RIGHT_TO_LEFT = ("R", "AL", "AN")
+"""The Unicode bidirectional classes of right-to-left letters and Arabic digits."""
 
 
 def has_records(value: Any) -> bool:
     """Return whether a JSON value is a list of records, or has one in a field at any depth."""
     if isinstance(value, dict):
         return any(map(has_records, value.values()))
+    # `any(value)` excludes an empty list, and a list of only empty objects.
     return isinstance(value, list) and any(value) and all(isinstance(item, dict) for item in value)
 
 
@@ -47,14 +52,15 @@ def lines_with_tables(value: dict[str, Any] | list[dict[str, Any]], width: int) 
 
 
 def _field_lines(name: str, value: Any, width: int) -> list[str]:
+    """Return ``name: value`` for a field, or the name with its records or multi-line text indented below."""
     label = to_json(name) if ":" in name else _cell(name)
     if has_records(value):
-        below = lines_with_tables(value, width - len(_INDENT))
+        value_lines = lines_with_tables(value, width - len(_INDENT))
     elif isinstance(value, str) and "\n" in value:
-        below = [to_json(line) for line in value.splitlines(keepends=True)]
+        value_lines = [to_json(line) for line in value.splitlines(keepends=True)]
     else:
         return [f"{label}: {_cell(value)}"]
-    return [f"{label}:", *(_INDENT + line for line in below)]
+    return [f"{label}:", *(_INDENT + line for line in value_lines)]
 
 
 def _listed(records: list[dict[str, Any]], width: int) -> list[str]:
@@ -67,14 +73,18 @@ def _listed(records: list[dict[str, Any]], width: int) -> list[str]:
 
 
 def _table(records: list[dict[str, Any]], width: int) -> list[str] | None:
-    """Return a table with a column for each key of any record; None if it would not show them faithfully."""
+    """Return the lines of a table with a column for each key of any record.
+
+    Return None if the table would be too wide or misleading, so that the caller lists the records instead.
+    """
     from rich.cells import cell_len
 
     if not all(records):
         return None  # an empty record would be a blank line
     names = list(dict.fromkeys(name for record in records for name in record))
+    # Give up before building the cells: if each record has different keys, their number is quadratic.
     if len(names) * len(_GAP) > width:
-        return None  # records with keys of their own would need a cell for each pair
+        return None
     rows = [list(map(_cell, names)), *(_row(record, names) for record in records)]
     widths = [max(map(cell_len, column)) for column in zip(*rows, strict=True)]
     is_too_wide = sum(widths) + len(_GAP) * (len(names) - 1) > width
@@ -103,11 +113,12 @@ def _cell(value: Any) -> str:
 
 
 def _is_plain(text: str) -> bool:
+    """Return whether a string is unambiguous without quotes. ``Rome`` is, but ``42``, ``null`` and "" are not."""
     is_visible = bool(text) and text.isprintable() and not has_invisible(text)
     if not is_visible or _LOOKS_LIKE_SYNTAX.search(text):
         return False
     try:
-        json.loads(text, parse_int=str)  # Python refuses to convert very long numbers
+        json.loads(text, parse_int=str)  # `int` would raise ValueError for a very long number.
     except ValueError:
         return True
     return False

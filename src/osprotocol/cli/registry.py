@@ -1,4 +1,10 @@
-"""Registers functions as commands. Each accepts `--db`, `--env-file` and `--json`, before or after its name."""
+"""Turns functions into commands of `osp`, and defines the options that all commands share.
+
+The modules in `cli/commands/` decorate their functions with `command`. Such a function takes a `Session` first, may be
+async, and may return an exit code. Typer derives a command's options from its signature, so `command` registers a
+wrapper whose signature adds ``--db``, ``--env-file`` and ``--json``. These are also accepted before the command's name,
+where `settings` receives them.
+"""
 
 from __future__ import annotations
 
@@ -19,6 +25,7 @@ from osprotocol.connect import shown_url
 
 F = TypeVar("F", bound=Callable[..., Any])
 _SELECTING = ("--workflow", "--label", "--text", "--arguments", "--failure", "--parent", "--queue", "--kind", "--run")
+"""The options that select what a command acts on. `_Command` rejects conflicting values for them."""
 
 Db = Annotated[
     list[str] | None,
@@ -54,7 +61,11 @@ class RunFilter(dict[str, Any]):
     """
 
     _empty: tuple[str, ...] = ()
-    """The options that were given an empty value. A list ignores them, and an action rejects them."""
+    """The options whose value was "", as from an unset shell variable.
+
+    A command that lists runs ignores them. A command that changes runs rejects them, because it would otherwise act on
+    more runs than intended.
+    """
 
 
 def _filter_from_options(
@@ -74,10 +85,11 @@ def _filter_from_options(
         ),
     ] = None,
 ) -> RunFilter:
+    """Build a `RunFilter`. `command` copies this signature into each command that takes a filter."""
     options = {"status": status, "workflow": workflow, "label": label, "text": text}
-    chosen = RunFilter({name: value for name, value in options.items() if value})
-    chosen._empty = tuple(f"--{name}" for name, value in options.items() if value == "")
-    return chosen
+    run_filter = RunFilter({name: value for name, value in options.items() if value})
+    run_filter._empty = tuple(f"--{name}" for name, value in options.items() if value == "")
+    return run_filter
 
 
 app = typer.Typer(
@@ -113,8 +125,11 @@ def settings(
     """Start, watch and control durable workflow runs."""
     from osprotocol._foundation.root_handler import watch_logging
 
+    # Typer calls this function before any command, with the options that precede the command's name. The command's own
+    # context inherits `obj`.
     context.obj = Session(_single_address(db), json, tuple(env_file or ()))
-    undo = watch_logging()  # before any command imports the application
+    undo = watch_logging()  # This must happen before a command imports the user's program.
+    # When `osp` is called from another program, such as a test, restore that program's logging afterward.
     if not process_exit.is_ours:
         context.call_on_close(undo.close)
 
@@ -138,19 +153,24 @@ def _single_address(addresses: list[str] | None) -> str | None:
 
 
 class _Command(TyperCommand):
-    """Rejects a second value for an option that selects by one. Typer would keep only the last."""
+    """A command that rejects different values for a single-valued option in `_SELECTING`.
+
+    Typer would silently keep the last value, so ``osp cancel -w a -w b`` would leave the runs of ``a`` running.
+    """
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-        """Parse the command line."""
-        options = (one for one in self.params if isinstance(one, TyperOption))
-        single = [one for one in options if one.opts[0] in _SELECTING and not one.multiple]
-        if single and not ctx.resilient_parsing:
+        """Check for repeated options, and then parse the command line as usual."""
+        options = (parameter for parameter in self.params if isinstance(parameter, TyperOption))
+        single_valued = [option for option in options if option.opts[0] in _SELECTING and not option.multiple]
+        # Parse once with a throwaway parser that collects every value. Typer sets `resilient_parsing` during shell
+        # completion, when no error may be raised.
+        if single_valued and not ctx.resilient_parsing:
             parser = self.make_parser(ctx)
-            for option in single:
+            for option in single_valued:
                 parser.add_option(obj=option, opts=option.opts, dest=option.name, action="append")
-            given, _, _ = parser.parse_args(list(args))
-            for option in single:
-                if len(set(given.get(option.name or "", ()))) > 1:
+            values_by_option, _, _ = parser.parse_args(list(args))
+            for option in single_valued:
+                if len(set(values_by_option.get(option.name or "", ()))) > 1:
                     raise CommandError(f"{option.opts[0]} takes one value; run the command once for each")
         return super().parse_args(ctx, args)
 
@@ -182,12 +202,18 @@ async def _run_with_exit_deadline(work: Awaitable[int | None]) -> int | None:
 def command(
     name: str, within: typer.Typer = app, *, kind: type[TyperCommand] | None = None, price: str = ""
 ) -> Callable[[F], F]:
-    """Register a function, sync or async, as the command `name`. Its first parameter is the `Session`.
+    """Return a decorator that registers a sync or async function as a command. Its first parameter is the `Session`.
 
-    The `price` of a remedy ends its help.
+    Args:
+        name: the name of the command.
+        within: the `group` that the command belongs to; by default `osp` itself.
+        kind: a Typer command class to use instead of `_Command`.
+        price: a sentence about the command's consequences, such as which steps execute again. It ends the help text.
     """
 
     def decorate(function: F) -> F:
+        # Build the signature that Typer sees: its context in place of the session, the filter options in place of a
+        # `RunFilter`, and then the shared options. Making all keyword-only allows any order of defaults.
         declared = list(inspect.signature(function, eval_str=True).parameters.values())[1:]
         filter_options = inspect.signature(_filter_from_options, eval_str=True).parameters
         filter_name = next((parameter.name for parameter in declared if parameter.annotation is RunFilter), None)
@@ -195,7 +221,9 @@ def command(
         for parameter in declared:
             parameters += filter_options.values() if parameter.name == filter_name else [parameter]
         parameters += _SHARED_PARAMETERS
-        signature = inspect.Signature([one.replace(kind=inspect.Parameter.KEYWORD_ONLY) for one in parameters])
+        signature = inspect.Signature(
+            [parameter.replace(kind=inspect.Parameter.KEYWORD_ONLY) for parameter in parameters]
+        )
 
         @functools.wraps(function)
         def invoke(context: typer.Context, **values: Any) -> Any:
@@ -210,7 +238,8 @@ def command(
                 raise PipeClosedError from None  # Typer would exit with code 1, which means a failed run
 
         invoke.__signature__ = signature  # type: ignore[attr-defined]
-        invoke.__annotations__ = {name: one.annotation for name, one in signature.parameters.items()}
+        invoke.__annotations__ = {name: parameter.annotation for name, parameter in signature.parameters.items()}
+        # Otherwise introspection could follow `__wrapped__` back to the original function's parameters.
         del invoke.__wrapped__
         if price:
             invoke.__doc__ = f"{inspect.getdoc(function)}\n\n{price.capitalize()}."

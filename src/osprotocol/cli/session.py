@@ -1,4 +1,8 @@
-"""What every command knows: which database, and whether it talks JSON."""
+"""`Session`: the options that all commands share, and the connection and output that depend on them.
+
+`registry.py` builds a session from ``--db``, ``--env-file`` and ``--json``, and passes it to each command as the first
+argument. The session's *address* is a SQLite file, a PostgreSQL URL, or the URL of an osprotocol server.
+"""
 
 from __future__ import annotations
 
@@ -32,9 +36,10 @@ class Session:
     """The settings that all commands share.
 
     Attributes:
-        url: from ``--db`` or ``--url``; None leaves it to `connect` (``OSP_URL``, else the nearest ``.osp/runs.db``).
-        json: whether to print the wire form.
-        env_files: from ``--env-file``. Their variables are already in the environment.
+        url: the value of ``--db`` or ``--url``. With None, `connect` uses ``OSP_URL``, or else the nearest
+            ``.osp/runs.db``.
+        json: whether to print JSON instead of text.
+        env_files: the values of ``--env-file``. Their variables are already in the environment.
     """
 
     url: str | None = field(default=None, repr=False)
@@ -43,12 +48,12 @@ class Session:
 
     @property
     def address(self) -> str | None:
-        """The URL that was given on the command line or in ``OSP_URL``."""
+        """The path or URL from the command line or ``OSP_URL``; None if neither has one."""
         return without_line_end(self.url or "") or address_in_environment()
 
     @property
     def shown(self) -> str:
-        """That URL without its password; empty if there is none."""
+        """The address without its password; empty if there is no address."""
         return shown_url(self.address) if self.address else ""
 
     @property
@@ -58,11 +63,12 @@ class Session:
 
     @property
     def command_prefix(self) -> str:
-        """The beginning of a command that reaches the same database, for hints: ``osp``, with the options it needs."""
+        """The start of a suggested command: ``osp``, with the options that lead to the same database."""
         words = ["osp"]
         readable_again = [path for path in self.env_files if _is_ordinary_file(path)]
         for path in readable_again:
             words += ["--env-file", system.quote(path)]
+        # The address may have come from an env file that cannot be read again, such as a pipe.
         may_lose_address = len(readable_again) < len(self.env_files)
         if self.url or (may_lose_address and self.address):
             words += ["--db", system.quote(self.shown)]
@@ -75,16 +81,16 @@ class Session:
 
     @property
     def is_shared(self) -> bool:
-        """Whether the address is a PostgreSQL database's, which several machines share."""
+        """Whether the address is a PostgreSQL database, which several machines can share."""
         return is_postgres(self.address or "")
 
     @property
     def interactive(self) -> bool:
-        """Whether there is a person to ask: a terminal to read from and one to write to, and no ``--json``."""
+        """Whether the user can be prompted: standard input and standard error are terminals, and ``--json`` is off."""
         return not self.json and is_terminal(sys.stdin) and is_terminal(sys.stderr)
 
     def database(self) -> Path | None:
-        """The database file, whether it exists or not; None when the address is not a file."""
+        """Return the path of the SQLite file, whether or not it exists; None if the address is not a file."""
         from osprotocol._sqlite.database import find_database
 
         address = self.address
@@ -96,26 +102,31 @@ class Session:
         return Path(path_of(address)).absolute()
 
     def no_database(self, path: Path, advice: str) -> CommandError:
-        """Return the error for a database file that does not exist. A ``.env`` that names another replaces `advice`."""
+        """Return the error for a database file that does not exist.
+
+        If a ``.env`` file that was not loaded names another database, the error says so instead of giving `advice`.
+        """
         if not self.url:
             advice = unread_url_advice(Path.cwd(), path) or advice
         return CommandError(f"no database at {path}; {advice}", "no-database", ExitCode.NOT_FOUND)
 
     @asynccontextmanager
     async def connect(self, *, worker: bool = False, create: bool = False, **settings: Any) -> AsyncIterator[Client]:
-        """A client for one command.
+        """Open a client for the duration of one command.
 
         Args:
-            worker: whether this process also works on runs.
-            create: whether a database is made where there is none; only commands that start runs do.
-            **settings: go to `connect_hooked`.
+            worker: whether this process also executes runs.
+            create: whether to create a missing database file. Otherwise a missing file is a `CommandError`.
+            **settings: passed on to `connect_hooked`.
         """
         path = None if create else self.database()
         if path is not None and not path.exists():
             raise self.no_database(path, "'osp run' creates one, or choose another one with --db")
+        # Change the limit on open files only if `osp` is the program of this process, and not called from another.
         if worker and process_exit.is_ours:
             raise_descriptor_limit()
         async with connect_hooked(self.url, worker=worker, **settings) as client:
+            # Commands that the engine suggests in its messages must reach the same database.
             engine_of(client).notices.command = self.command_prefix
             yield client
 
@@ -136,25 +147,25 @@ class Session:
             yield services_of(client)
 
     def write(self, value: Any, text: object) -> None:
-        """Write a result: the value as JSON if that is wanted, else the text."""
+        """Print a result: `value` as JSON with ``--json``, and otherwise `text`."""
         write(to_json(value) if self.json else clean(text))
 
     def write_list(
-        self, items: Sequence[T], titles: Sequence[str], row: Callable[[T], Sequence[object]], nothing: str
+        self, items: Sequence[T], titles: Sequence[str], row: Callable[[T], Sequence[object]], empty_message: str
     ) -> None:
-        """Write a list: each item as a line of JSON, or as the row of a table.
+        """Print each item as a line of JSON with ``--json``, and otherwise as a row of a table.
 
         Args:
-            items: what is listed.
-            titles: of the columns.
-            row: gives the cells of an item.
-            nothing: said in a terminal when there are no items.
+            items: the items to list.
+            titles: the column titles.
+            row: returns the cells of an item.
+            empty_message: shown in a terminal when there are no items.
         """
         if self.json:
             for item in items:
                 write(to_json(item))
         else:
-            write_table(titles, [row(item) for item in items], nothing)
+            write_table(titles, [row(item) for item in items], empty_message)
 
 
 def _is_ordinary_file(path: str) -> bool:

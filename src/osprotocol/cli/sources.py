@@ -1,4 +1,7 @@
-"""Reads what ``@FILE`` and ``-`` (standard input) name on the command line."""
+"""Reads values that the command line passes indirectly: ``@FILE`` for a file, and ``-`` for standard input.
+
+A *word* is one command-line argument. Reads are limited in size, and `_foundation/encodings.py` detects the encoding.
+"""
 
 from __future__ import annotations
 
@@ -13,10 +16,11 @@ from osprotocol.cli.exits import CommandError
 from osprotocol.errors import InvalidOptionError
 
 _LINE_BYTES = 65_536
+"""The size limit for reading a single line of standard input."""
 
 
 def read_source(word: str) -> str | None:
-    """Return the text that ``@FILE`` or ``-`` names, without its last line end; None for any other word.
+    """Return the text that ``@FILE`` or ``-`` refers to, without its final newline; None for any other word.
 
     Raises:
         InvalidValueError: a ``.json`` file is not JSON. The error has the line and column.
@@ -28,20 +32,28 @@ def read_source(word: str) -> str | None:
         return None
     text = read_file(word[1:], "@FILE")
     if is_json_file(word):
+        # Parse only to validate, so that a syntax error is reported with the file's name.
         parse(text, word[1:])
     return text.removesuffix("\n")
 
 
-def read_file(path: str | Path, option: str, code: str = "usage", most_bytes: int = VALUE_BYTES) -> str:
-    """Return the text of the file that an option or variable names."""
+def read_file(path: str | Path, option: str, code: str = "usage", max_bytes: int = VALUE_BYTES) -> str:
+    """Return the text of a file, or raise `CommandError` if it is unreadable or too large.
+
+    Args:
+        path: the file.
+        option: the option or variable that named the file, for the error message.
+        code: the error's code in ``--json`` output.
+        max_bytes: the size limit.
+    """
     try:
-        return read_text_file(path, option, most_bytes)
+        return read_text_file(path, option, max_bytes)
     except InvalidOptionError as error:
         raise CommandError(str(error), code) from None
 
 
 def text_of(word: str) -> str:
-    """Return the text that a word names, else the word."""
+    """Return the text that ``@FILE`` or ``-`` refers to, and any other word unchanged."""
     source = read_source(word)
     return word if source is None else source
 
@@ -51,17 +63,20 @@ def is_json_file(name: str) -> bool:
     return name.lower().endswith(".json")
 
 
-def read_stdin(*, one_line: bool = False, most_bytes: int = VALUE_BYTES) -> str:
-    """Return the text of standard input; with `one_line`, without waiting for more than its first line."""
+def read_stdin(*, one_line: bool = False, max_bytes: int = VALUE_BYTES) -> str:
+    """Return the text of standard input.
+
+    With `one_line`, do not wait for more than the first line. The result may still contain more, so use
+    `read_stdin_line` to get exactly one line.
+    """
     stream = sys.stdin
     if stream is None:
         raise CommandError("standard input is closed")
     if not isinstance(stream, io.TextIOWrapper):  # a program that calls `osp` has replaced it
         return (stream.readline(_LINE_BYTES) if one_line else stream.read()).lstrip(BYTE_ORDER_MARK)
-    data = (
-        stream.buffer.readline(_LINE_BYTES) if one_line else read_at_most(stream.buffer, "standard input", most_bytes)
-    )
-    if one_line and is_wide(data):  # there, the byte of a line feed is only a part of a character
+    data = stream.buffer.readline(_LINE_BYTES) if one_line else read_at_most(stream.buffer, "standard input", max_bytes)
+    # In UTF-16 and UTF-32, the line feed byte is only part of a character, so `readline` stopped too early.
+    if one_line and is_wide(data):
         data += stream.buffer.read(_LINE_BYTES)
     return decode_text(data, "standard input", otherwise=stream.encoding)
 

@@ -1,4 +1,11 @@
-"""Reads the runs that a run's steps started, for `osp show`, in a bounded number of queries or requests."""
+"""Reads the runs that a run's steps have started, so that `osp show` can print what each of them is doing.
+
+These are its child runs and the independent runs from `ctx.start`. A fan-out can start thousands, so the number of
+queries is bounded. A database returns them in bulk; through a server, which is slower, some may be left out.
+
+An `Outline` is a short summary of a run's state. An `EventHead` is a journal event without its large values, and is
+read here to find the id of each child run. A step's *key* is its position, such as ``3.2``.
+"""
 
 from __future__ import annotations
 
@@ -19,18 +26,19 @@ from osprotocol.protocol.snapshot import RunSnapshot
 if TYPE_CHECKING:
     from osprotocol._engine.engine import EmbeddedEngine
 
-# The HTTP API has only pages and single runs.
+# The HTTP API has no bulk query, only pages and single runs. These limit how much is read through it.
 _REMOTE_EVENTS = 5_000
 _REMOTE_CHILDREN = 1_000
 _REMOTE_SINGLE_RUNS = 25
 
 
 class StartedRuns(NamedTuple):
-    """The child runs of a run, and those of its `ctx.start`.
+    """The child runs of a run, and the runs that it started with `ctx.start`.
 
     Attributes:
-        outline_by_key: by the key of their step. A run that is deleted, hidden or beyond a bound is missing.
-        child_ids: those of the newest page of children.
+        outline_by_key: each run's outline, by the key of the step that started it. A run is missing if it was deleted,
+            is hidden from the user, or is beyond the limits on reading.
+        child_ids: the ids of the newest child runs, at most one page.
     """
 
     outline_by_key: dict[str, Outline]
@@ -38,8 +46,8 @@ class StartedRuns(NamedTuple):
 
 
 async def read_started_runs(engine: Engine, run: RunSnapshot, steps: Sequence[StepRecord]) -> StartedRuns:
-    """Return the runs that some steps of a run started, as they are now."""
-    from osprotocol._engine.engine import EmbeddedEngine  # slow to import, and most commands here do without it
+    """Return the current state of the runs that the given steps of `run` have started."""
+    from osprotocol._engine.engine import EmbeddedEngine  # Slow to import, and most commands do not need it.
 
     if isinstance(engine, EmbeddedEngine):
         return await _from_database(engine, run, steps)
@@ -49,6 +57,7 @@ async def read_started_runs(engine: Engine, run: RunSnapshot, steps: Sequence[St
 async def _from_database(engine: EmbeddedEngine, run: RunSnapshot, steps: Sequence[StepRecord]) -> StartedRuns:
     from osprotocol._engine.views.outlines import newest_child_ids, outlines_of
 
+    # Read all events of the current chapter. `limits.NUMBER` serves as "no limit".
     heads = await engine.read_heads(run.id, run.chapter_event - 1, limits.NUMBER) if _has_children(steps) else []
     id_by_key = _run_ids(steps, heads)
     outlines = await engine.readers.read(lambda reader: outlines_of(reader, list(id_by_key.values())))
@@ -57,18 +66,20 @@ async def _from_database(engine: EmbeddedEngine, run: RunSnapshot, steps: Sequen
 
 
 async def _from_server(engine: Engine, run: RunSnapshot, steps: Sequence[StepRecord]) -> StartedRuns:
+    """List the newest child runs page by page, and then fetch a few of the remaining started runs one by one."""
     id_by_key = _run_ids(steps, await _last_heads(engine, run) if _has_children(steps) else [])
-    found = await _newest_children(engine, run)
-    child_ids = [child.id for child in found[: limits.PAGE_SIZE]]
-    listed = {child.id for child in found}
-    unlisted = [run_id for run_id in id_by_key.values() if run_id not in listed]
-    for run_id in unlisted[:_REMOTE_SINGLE_RUNS]:
+    snapshots = await _newest_children(engine, run)
+    child_ids = [child.id for child in snapshots[: limits.PAGE_SIZE]]
+    listed_ids = {child.id for child in snapshots}
+    unlisted_ids = [run_id for run_id in id_by_key.values() if run_id not in listed_ids]
+    for run_id in unlisted_ids[:_REMOTE_SINGLE_RUNS]:
         with suppress(RunNotFoundError):  # it was deleted
-            found.append((await engine.get(run_id)).read())
-    return StartedRuns(_by_key(id_by_key, map(_outline_of, found)), child_ids)
+            snapshots.append((await engine.get(run_id)).read())
+    return StartedRuns(_by_key(id_by_key, map(_outline_of, snapshots)), child_ids)
 
 
 async def _last_heads(engine: Engine, run: RunSnapshot) -> list[EventHead]:
+    """Return the heads of the current chapter's newest events, at most `_REMOTE_EVENTS` of them."""
     first = max(run.chapter_event - 1, run.event - _REMOTE_EVENTS)
     heads: list[EventHead] = []
     for after in range(first, run.event, limits.PAGE_SIZE):
@@ -108,13 +119,17 @@ def _has_children(steps: Sequence[StepRecord]) -> bool:
 
 
 def _run_ids(steps: Sequence[StepRecord], heads: Sequence[EventHead]) -> dict[str, str]:
-    """Return the id of the run that each step started, by its key. Unfinished steps come first."""
-    of_children = (head for head in heads if head.type in ("child.started", "child.completed"))
-    child_id_by_key = {head.key: head.data["runId"] for head in of_children if head.data.get("runId")}
+    """Return the id of the run that each step started, by the step's key.
+
+    Unfinished steps come first, so that their runs are preferred when only a few can be fetched.
+    """
+    child_heads = (head for head in heads if head.type in ("child.started", "child.completed"))
+    child_id_by_key = {head.key: head.data["runId"] for head in child_heads if head.data.get("runId")}
     id_by_key = {}
     for step in sorted(steps, key=lambda step: step.ended_at is not None):
         if step.kind == "child" and step.key in child_id_by_key:
             id_by_key[step.key] = child_id_by_key[step.key]
+        # `ctx.start` is recorded as a step whose result is the id of the new run.
         elif step.name.startswith(START_STEP) and isinstance(step.result, str):
             id_by_key[step.key] = step.result
     return id_by_key

@@ -66,7 +66,7 @@ def _read_inputs(workflow: Workflow[..., Any], file: str) -> list[bytes]:
     Raises:
         InvalidValueError: a line is not a valid input. The error names the line.
     """
-    text = read_stdin(most_bytes=_FILE_BYTES) if file == "-" else read_file(file, "--each", most_bytes=_FILE_BYTES)
+    text = read_stdin(max_bytes=_FILE_BYTES) if file == "-" else read_file(file, "--each", max_bytes=_FILE_BYTES)
     if (count := sum(1 for _ in _INPUT.finditer(text))) > limits.MANY_STARTS:
         raise LimitExceededError(f"inputs in {file}", count, "MANY_STARTS", limits.MANY_STARTS)
     inputs = []
