@@ -1,4 +1,9 @@
-"""The failed items of a run's fan-outs and loops in `osp show`."""
+"""The section of `osp show` that lists which items of a run's fan-outs and loops have failed.
+
+An *item* is one element that a fan-out such as `ctx.map`, or a plain loop, processes. It is identified by a short
+label. A fan-out stores that label in the details of the error, and for a loop it is built from the step's arguments.
+`show/run.py` calls `write_failed_items`.
+"""
 
 from __future__ import annotations
 
@@ -18,14 +23,19 @@ _ERROR_CHARACTERS = 120
 
 
 class _FailedItem(NamedTuple):
-    """The line about a failed item, and the id of its reason, by which `osp failures` would group it."""
+    """One entry of the list.
+
+    Attributes:
+        line: the text to print.
+        reason: the id under which `osp failures` groups similar errors; empty if no step failed for the item.
+    """
 
     line: str
     reason: str
 
 
 def write_failed_items(run: RunSnapshot, steps: Sequence[StepRecord], *, is_brief: bool) -> None:
-    """Print the items that failed, also those whose errors the code has collected. Nothing if there are none."""
+    """Print the failed items, if any, including those whose errors the code has collected instead of raising."""
     items = _failed_items(run, steps)
     if not items:
         return
@@ -38,43 +48,52 @@ def write_failed_items(run: RunSnapshot, steps: Sequence[StepRecord], *, is_brie
 
 
 def _with_each_reason(items: Sequence[_FailedItem]) -> list[_FailedItem]:
-    """Return a few items in their order. A frequent error must not crowd out the rare ones."""
-    seen: Counter[str] = Counter()
-    rank_by_place = {}
-    for place, item in enumerate(items):
-        seen[item.reason] += 1
-        rank_by_place[place] = seen[item.reason]
-    chosen = sorted(rank_by_place, key=rank_by_place.__getitem__)[:_BRIEF_ITEMS]
-    return [items[place] for place in sorted(chosen)]
+    """Return a sample of the items in their original order, so that a frequent error does not crowd out rare errors.
+
+    The first item of each reason is chosen first, then the second of each reason, and so on.
+    """
+    count_by_reason: Counter[str] = Counter()
+    rank_by_index = {}
+    for index, item in enumerate(items):
+        count_by_reason[item.reason] += 1
+        rank_by_index[index] = count_by_reason[item.reason]
+    chosen_indexes = sorted(rank_by_index, key=rank_by_index.__getitem__)[:_BRIEF_ITEMS]
+    return [items[index] for index in sorted(chosen_indexes)]
 
 
 def _failed_items(run: RunSnapshot, steps: Sequence[StepRecord]) -> list[_FailedItem]:
     """Return each failed item. Those that the run's error names come first."""
-    causes = items_in(run.error.details) if run.error is not None else []
+    labels_in_run_error = items_in(run.error.details) if run.error is not None else []
     calls_by_name = Counter(step.name for step in steps)
-    failed = [(_item_of(step, is_repeated=calls_by_name[step.name] > 1), step) for step in steps if step.error]
-    failed.sort(key=lambda pair: (pair[0] not in causes, _numbers_in(pair[1].key)))
-    recorded = {item for item, _ in failed}
-    never_started = [_FailedItem(clean(item), "") for item in causes if item not in recorded]  # a rejected input
-    return never_started + [_described(run.id, item, step) for item, step in failed if item]
+    labeled_steps = [(_item_of(step, is_repeated=calls_by_name[step.name] > 1), step) for step in steps if step.error]
+    # Each pair is (label, step).
+    labeled_steps.sort(key=lambda pair: (pair[0] not in labels_in_run_error, _numbers_in(pair[1].key)))
+    step_labels = {label for label, _ in labeled_steps}
+    # An item whose input was rejected appears in the run's error, but has no step.
+    never_started = [_FailedItem(clean(label), "") for label in labels_in_run_error if label not in step_labels]
+    return never_started + [_described(run.id, label, step) for label, step in labeled_steps if label]
 
 
 def _item_of(step: StepRecord, *, is_repeated: bool) -> str:
-    """Return the text that names the item of a failed step; empty if the step is not one of several."""
+    """Return the label of a failed step's item, or "" if the step is not one of several.
+
+    `is_repeated` says whether the run has other steps with the same name, which is taken as a sign of a loop.
+    """
     if step.error is not None and (items := items_in(step.error.details)):
         return items[0]
-    # A loop has no index, and neither has a fan-out that a release up to 0.5.0 recorded.
+    # A plain loop stores no label, and neither did fan-outs in releases up to 0.5.0.
     if not (is_repeated and step.arguments):
         return ""
     return f"step {step.key}: {arguments_text(step.arguments)}"
 
 
 def _numbers_in(key: str) -> list[int]:
+    """Return a step's position as a sort key, so that ``3.10`` comes after ``3.2``."""
     return [int(number) for number in key.split(".") if number.isdigit()]
 
 
-def _described(run_id: str, item: str, step: StepRecord) -> _FailedItem:
+def _described(run_id: str, label: str, step: StepRecord) -> _FailedItem:
     assert step.error is not None
-    why = error_line(step.error.type, step.error.message) if step.error.type else step.error.message
+    error_text = error_line(step.error.type, step.error.message) if step.error.type else step.error.message
     reason = reason_of(run_id, step.name, step.error.type, step.error.message)
-    return _FailedItem(f"{clean(item)} ({clean(step.name)}: {short(why, _ERROR_CHARACTERS)})", reason.id)
+    return _FailedItem(f"{clean(label)} ({clean(step.name)}: {short(error_text, _ERROR_CHARACTERS)})", reason.id)

@@ -1,4 +1,7 @@
-"""What `osp show` prints of a request."""
+"""Prints a request for `osp show REQUEST`.
+
+The payload is never truncated, because this is where an approver reads it before voting.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,8 @@ from osprotocol.protocol.request import Request
 
 
 def write_request(request: Request) -> None:
-    """Print the facts, the votes and the whole payload of a request."""
+    """Print a request's fields, its votes and delegations, and its whole payload. Empty fields are omitted."""
+    # `request.large` is set if the answer is a large value, of which only a preview is printed.
     answer = request.answer if request.large is None else preview_of(encode(request.answer).encode())
     write_facts(
         {
@@ -39,8 +43,10 @@ def write_request(request: Request) -> None:
             "Asked": instant(request.opened_at),
             "Expires": instant(request.expires_at) if request.expires_at else None,
             "Closed": instant(request.closed_at) if request.closed_at else None,
+            # This identifies the revision shown. With `--seen`, a vote is rejected if the request has changed since.
             "Seen": request.seen,
             "Schema": to_json(request.schema_) if request.schema_ else None,
+            # An interrupt is an input request that also accepts approve and reject.
             "Choices": "approve (True), reject (False), respond" if is_interrupt(request) else None,
             "Note": request.message,
             "Answer": None if request.answer is None else to_json(answer),
@@ -57,20 +63,23 @@ def write_request(request: Request) -> None:
 
 
 def _write_who_answered(request: Request) -> None:
+    """Print a line for each response, and for each time the request was delegated or reassigned."""
     for response in request.responses:
         vote = vote_word(response)
         vote += f" for {clean(response.on_behalf_of)}" if response.on_behalf_of else ""
         write(f"{clean(response.by)} {vote} {instant(response.at)} {clean(response.reason or '')}".rstrip())
-    for handed in request.delegations:
-        text = f"{handed.by} asked {handed.to} to answer"
-        if handed.reassigned:
-            text = f"reassigned from {handed.by} to {handed.to}"
-        write(clean(f"{text} {handed.reason or ''}".rstrip()))
+    for delegation in request.delegations:
+        text = f"{delegation.by} asked {delegation.to} to answer"
+        if delegation.reassigned:
+            text = f"reassigned from {delegation.by} to {delegation.to}"
+        write(clean(f"{text} {delegation.reason or ''}".rstrip()))
 
 
 def _write_payload(heading: str, payload: Any) -> None:
+    """Print a payload under a heading: with tables if it contains lists of objects, and otherwise as JSON or text."""
     readable = with_documents_described(payload)
     if has_records(readable):
+        # `Exact` turns off the masking of passwords in URLs, because an approver must see the real values.
         write(Exact("\n".join([heading, *lines_with_tables(readable, width_of(sys.stdout))])))
     else:
         write(f"{heading}\n{pretty(payload)}")

@@ -1,4 +1,9 @@
-"""What `osp show` prints of a run: first how it stands, then the details. A brief form fits a screen or two."""
+"""Prints a run for `osp show RUN`: first its status, then its details, steps and result.
+
+The command reads everything into a `ShownRun` and calls `write_run`, so nothing here queries the database. The *brief*
+form fits on a screen or two: it summarizes or truncates long sections, and names the command that prints them whole.
+*Facts* are ``name: value`` lines, of which `write_facts` omits the empty ones.
+"""
 
 from __future__ import annotations
 
@@ -42,23 +47,27 @@ from osprotocol.protocol.request import Request
 from osprotocol.protocol.snapshot import RunSnapshot, Waiting
 
 _NAME_WIDTH = len("Continued as")
+"""The length of the longest fact name, which aligns the two blocks of facts."""
 _INPUT_CHARACTERS = 200
 _LISTED_CHILDREN = 5
 _BRIEF_WAITS = 5
 _WHOLE_LINES, _WHOLE_CHARACTERS = 20, 2_400
-"""A brief form has all of a text up to this size, which is enough for the usual traceback of a step."""
+"""The brief form prints a text whole up to this size, which is enough for the usual traceback of a step."""
 _END_LINES, _END_CHARACTERS = 8, 1_000
-"""How much it has of each end of a longer text."""
+"""How much the brief form prints from each end of a longer text."""
 
 
 class ShownRun(NamedTuple):
-    """A run with all that `osp show` has read about it.
+    """A run with everything that `osp show` has read about it.
 
     Attributes:
-        input: that of the current chapter. With `large_input`, it may be only a preview.
+        input: the input of the current chapter. If `large_input` is set, it may be only a preview.
+        large_input: the description of an input that is too large to show; otherwise None.
         chapter: a description of the current chapter; None for the first.
-        requests: the open ones.
-        result: None unless the run has completed. With `large_result`, it is only a preview.
+        requests: the run's open requests.
+        started: the runs that its steps have started.
+        result: None unless the run has completed. If `large_result` is set, it is only a preview.
+        large_result: the description of a result that is too large to show; otherwise None.
     """
 
     run: RunSnapshot
@@ -73,7 +82,7 @@ class ShownRun(NamedTuple):
 
 
 def write_run(shown: ShownRun, *, is_brief: bool) -> None:
-    """Print a run. If it `is_brief`, what is long is summed up or cut, with the command that prints all of it."""
+    """Print all sections of a run, in the brief form if `is_brief` is set."""
     run = shown.run
     write_facts(_state_facts(run, is_brief=is_brief), name_width=_NAME_WIDTH)
     write_failed_items(run, shown.steps, is_brief=is_brief)
@@ -112,6 +121,7 @@ def _state_facts(run: RunSnapshot, *, is_brief: bool) -> dict[str, object]:
 
 
 def _next_try_text(run: RunSnapshot) -> str | None:
+    """Return when a retrying run makes its next try, or None if the run is not retrying."""
     if run.retrying is None:
         return None
     return WHEN_LIMIT_ALLOWS if try_waits_for_limit(run, real_now()) else instant(run.retrying.next_at)
@@ -141,10 +151,12 @@ def _other_facts(shown: ShownRun) -> dict[str, object]:
 
 
 def _input_text(shown: ShownRun) -> str | None:
+    """Return the beginning of the input, or None if the run has no input."""
     if shown.input is None:
         return None
     text = shown.input if isinstance(shown.input, str) else to_json(shown.input)
     beginning = short(text, _INPUT_CHARACTERS)
+    # For a large input, `report_truncation` prints the advice instead.
     needs_advice = len(text) > _INPUT_CHARACTERS and shown.large_input is None and on_terminal()
     return f"{beginning} ('osp show {shown.run.id} --value input' prints all)" if needs_advice else beginning
 
@@ -157,7 +169,7 @@ def _waits_text(run: RunSnapshot, *, is_brief: bool) -> str:
 
 
 def _wait_text(wait: Waiting) -> str | None:
-    """Describe a wait for a message or for a slot. Return None for other waits."""
+    """Describe a wait for a message or for a slot of a limit (the kind ``place``). Return None for other waits."""
     until = f", until {instant(wait.until)}" if wait.until else ""
     if wait.kind == "message":
         return f"{awaited(wait)}, key {wait.key}{until}"
@@ -165,7 +177,7 @@ def _wait_text(wait: Waiting) -> str | None:
 
 
 def _children_text(run: RunSnapshot, steps: Sequence[StepRecord], started: StartedRuns) -> str:
-    """Return the ids of a run's children. If they are many, a person gets counts instead."""
+    """Return the ids of a run's child runs. If there are many, a terminal gets counts by status instead."""
     if len(started.child_ids) <= _LISTED_CHILDREN or not on_terminal():
         return ", ".join(started.child_ids)
     children = (step for step in steps if step.kind == "child")
@@ -189,8 +201,8 @@ def _write_cause(run: RunSnapshot, steps: Sequence[StepRecord], *, is_brief: boo
 
 
 def _write_text(text: str, command: str, *, is_brief: bool) -> None:
-    """Print a text. If it `is_brief`, a long one loses its middle, which `command` prints."""
-    text = for_terminal(text)  # half a URL would keep its password
+    """Print a text. With `is_brief`, replace the middle of a long text with a note that `command` prints all of it."""
+    text = for_terminal(text)  # Mask passwords before truncating, because half a URL would not be recognized.
     lines = text.split("\n")
     is_long = len(lines) > _WHOLE_LINES or len(text) > _WHOLE_CHARACTERS
     if not (is_brief and is_long):

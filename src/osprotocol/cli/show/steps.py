@@ -1,4 +1,12 @@
-"""The table of a run's steps in `osp show`, and its summary for a terminal."""
+"""The table of a run's steps in `osp show`.
+
+A run can have thousands of steps, so the brief form reduces the table in two stages. `_summed_up` merges *similar*
+steps, which have the same kind, name and status, into one row. `_most_urgent` then drops the rows that still do not
+fit.
+
+`outline_by_key` maps the position of a step that started another run to a summary of that run. The step's row then
+shows that run's title and activity.
+"""
 
 from __future__ import annotations
 
@@ -12,15 +20,15 @@ from osprotocol.protocol.events import StepRecord
 
 _COLUMNS = ("KEY", "KIND", "NAME", "STATUS", "ATTEMPTS", "TOOK", "RESULT")
 _BRIEF_ROWS = 15
-"""A run with more steps is summed up, to at most this many rows."""
+"""The most rows that the brief form shows."""
 _ALIKE_ROWS = 3
-"""How many steps with the same name and status keep their own rows in a summary."""
+"""Up to this many similar steps are not merged. In a larger group, this many keep their own rows by default."""
 _KEPT_ROWS_BY_STATUS = {"completed": 0, "failed": 1}
-"""Of more such steps, even fewer do if they have ended. The failed items have a list of their own."""
+"""Smaller numbers of rows to keep for groups that have ended. `failed_items.py` lists the failures separately."""
 
 
 class _Row(NamedTuple):
-    """A row of the table: one step, or the sum of several with the same kind, name and status."""
+    """A row of the table, for one step or for several similar steps."""
 
     steps: Sequence[StepRecord]
     status: str
@@ -29,7 +37,7 @@ class _Row(NamedTuple):
 def write_steps(
     run_id: str, steps: Sequence[StepRecord], outline_by_key: Mapping[str, Outline], *, is_brief: bool
 ) -> list[StepRecord]:
-    """Print the table of steps, and return those that have a row of their own."""
+    """Print the table of steps, and return the steps that have a row of their own."""
     if not steps:
         return []
     rows = [_Row([step], status_of(step, outline_by_key.get(step.key))) for step in steps]
@@ -45,42 +53,50 @@ def write_steps(
 
 
 def status_of(step: StepRecord, run: Outline | None) -> str:
-    """Return the status of a step, or what the run that it started is doing."""
+    """Return the status to show for a step. If the step started a run, `run` is its outline and supplies the status."""
     if run is not None:
         return run.activity
     if step.kind == "undo" and not step.attempts:
         return "skipped"
+    # Without an outline, it is unknown whether the child run is executing or waiting.
     return UNFINISHED if step.kind == "child" and step.status == "running" else step.status
 
 
 def _summed_up(rows: Sequence[_Row]) -> list[_Row]:
     """Merge the rows of many similar steps. Unless they have completed, the first ones keep their rows."""
-    rows_by_likeness: dict[tuple[str, str, str], list[_Row]] = {}
+    rows_by_group: dict[tuple[str, str, str], list[_Row]] = {}
     for row in rows:
         [step] = row.steps
-        rows_by_likeness.setdefault((step.kind, step.name, row.status), []).append(row)
-    summed: list[_Row] = []
-    for (_, _, status), alike in rows_by_likeness.items():
-        if len(alike) <= _ALIKE_ROWS:
-            summed += alike
+        rows_by_group.setdefault((step.kind, step.name, row.status), []).append(row)
+    merged_rows: list[_Row] = []
+    for (_, _, status), similar_rows in rows_by_group.items():
+        if len(similar_rows) <= _ALIKE_ROWS:
+            merged_rows += similar_rows
             continue
-        kept = _KEPT_ROWS_BY_STATUS.get(status, _ALIKE_ROWS)
-        summed += [*alike[:kept], _Row([row.steps[0] for row in alike[kept:]], status)]
-    place_by_id = {id(row.steps[0]): place for place, row in enumerate(rows)}
-    return sorted(summed, key=lambda row: place_by_id[id(row.steps[0])])
+        unmerged_count = _KEPT_ROWS_BY_STATUS.get(status, _ALIKE_ROWS)
+        merged_rows += [
+            *similar_rows[:unmerged_count],
+            _Row([row.steps[0] for row in similar_rows[unmerged_count:]], status),
+        ]
+    index_by_step_id = {id(row.steps[0]): index for index, row in enumerate(rows)}
+    return sorted(merged_rows, key=lambda row: index_by_step_id[id(row.steps[0])])
 
 
 def _most_urgent(rows: Sequence[_Row]) -> list[_Row]:
-    """Return the rows that fit, in their order. Completed steps give way first, and among them the earliest."""
+    """Return the `_BRIEF_ROWS` most important rows, in their original order.
 
-    def rank(place: int) -> tuple[bool, int, int]:
-        return rows[place].status != "completed", len(rows[place].steps), place
+    Completed rows are dropped first. Among equals, rows with fewer steps go first, and then earlier rows.
+    """
 
-    kept = sorted(range(len(rows)), key=rank)[-_BRIEF_ROWS:]
-    return [rows[place] for place in sorted(kept)]
+    def rank(index: int) -> tuple[bool, int, int]:
+        return rows[index].status != "completed", len(rows[index].steps), index
+
+    kept_indexes = sorted(range(len(rows)), key=rank)[-_BRIEF_ROWS:]
+    return [rows[index] for index in sorted(kept_indexes)]
 
 
 def _cells(row: _Row, outline_by_key: Mapping[str, Outline]) -> tuple[object, ...]:
+    """Return the cells of a row, in the order of `_COLUMNS`."""
     step = row.steps[0]
     if len(row.steps) > 1:
         return f"{step.key} …", step.kind, step.name, f"{len(row.steps):,} {row.status}", "", _took(row.steps), ""
@@ -100,6 +116,7 @@ def _took(steps: Sequence[StepRecord]) -> str:
 
 
 def _outcome_text(step: StepRecord) -> str:
+    """Return the text for the column RESULT: the step's progress, error or result."""
     if step.progress is not None:
         return progress_text(step.progress).strip()
     if step.error is not None:
