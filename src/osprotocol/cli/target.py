@@ -1,4 +1,11 @@
-"""From ``module:workflow`` or ``file.py:workflow`` on the command line to the workflow."""
+"""Imports the user's code and finds the workflows that the command line names.
+
+A *target* is ``module:workflow`` or ``file.py:workflow``. The part before the colon is its *location*. A location alone
+stands for the workflows of that module, and in a Django project a workflow's name alone is a target too.
+
+`load_workflow` serves commands that need exactly one workflow, and `load_selection` serves workers. Importing a module
+registers its workflows in `known_workflows`, which is global to the process.
+"""
 
 from __future__ import annotations
 
@@ -23,76 +30,90 @@ from osprotocol.errors import BlockingCallError, OSProtocolError
 from osprotocol.workflow import Workflow, known_workflows
 
 _CODE = "target"
+"""The code of this module's errors in ``--json`` output."""
 _UNGUARDED = "it runs a program when it is imported; put that below 'if __name__ == \"__main__\":'"
+"""The advice for a script that has no ``__main__`` guard."""
 
 
 def load_workflow(target: str) -> Workflow[..., Any]:
-    """The one workflow that a target names.
+    """Import a target, and return the one workflow that it names.
+
+    The part after the colon may be a variable of the module or the registered name of a workflow.
 
     Raises:
-        CommandError: the module cannot be imported, or does not have it, or has several and none was named.
+        CommandError: the module cannot be imported, lacks the workflow, or has several and the target names none.
     """
     if _is_name(target):
         return known_workflows()[target]
-    place, name = _split(target)
-    module = _load(place)
+    location, name = _split(target)
+    module = _load(location)
     if name is not None:
-        found = getattr(module, name, None)
-        if not isinstance(found, Workflow):
-            found = known_workflows().get(name)
-        if found is None:
+        workflow = getattr(module, name, None)
+        if not isinstance(workflow, Workflow):
+            workflow = known_workflows().get(name)
+        if workflow is None:
             raise CommandError(
-                f"{place} has no workflow {name!r}; it has {_names(_workflows_of(module))}", _CODE, ExitCode.NOT_FOUND
+                f"{location} has no workflow {name!r}; it has {_names(_workflows_of(module))}",
+                _CODE,
+                ExitCode.NOT_FOUND,
             )
-        return found
-    own = _workflows_of(module)
-    if len(own) != 1:
-        raise CommandError(f"{place} has {_names(own)}; choose one with {place}:WORKFLOW", _CODE)
-    return own[0]
+        return workflow
+    workflows = _workflows_of(module)
+    if len(workflows) != 1:
+        raise CommandError(f"{location} has {_names(workflows)}; choose one with {location}:WORKFLOW", _CODE)
+    return workflows[0]
 
 
 def load_workflows(targets: Sequence[str]) -> list[Workflow[..., Any]]:
-    """The workflows of several targets; a target without a name means all of its module.
-
-    Raises:
-        CommandError: a target has none.
-    """
-    found: dict[str, Workflow[..., Any]] = {}
-    for target in targets:
-        place, name = _split(target)
-        own = [load_workflow(target)] if name is not None or _is_name(target) else _workflows_of(_load(place))
-        if not own:
-            advice = "decorate one with @workflow or @task, or import a module that has one"
-            raise CommandError(f"{place} has no workflow; {advice}", _CODE, ExitCode.NOT_FOUND)
-        found.update((one.name, one) for one in own)
-    return [found[name] for name in sorted(found)]
-
-
-def load_selection(targets: Sequence[str]) -> frozenset[str] | None:
-    """Import the targets of a worker, and return the workflows that it selects; None means all that it has.
-
-    A target with a name selects that workflow. One without a name selects all that its module defines or imports.
+    """Import several targets, and return their workflows sorted by name. A location alone means all its workflows.
 
     Raises:
         CommandError: a target has no workflow.
     """
-    if django_project.has_app() and django_project.APP not in targets:  # every app's workflows are imported already
-        return frozenset(one.name for one in load_workflows(targets))
-    modules = [target for target in targets if _split(target)[1] is None]
-    load_workflows(modules)
-    if len(modules) == len(targets):
+    workflow_by_name: dict[str, Workflow[..., Any]] = {}
+    for target in targets:
+        location, name = _split(target)
+        workflows = [load_workflow(target)] if name is not None or _is_name(target) else _workflows_of(_load(location))
+        if not workflows:
+            advice = "decorate one with @workflow or @task, or import a module that has one"
+            raise CommandError(f"{location} has no workflow; {advice}", _CODE, ExitCode.NOT_FOUND)
+        workflow_by_name.update((workflow.name, workflow) for workflow in workflows)
+    return [workflow_by_name[name] for name in sorted(workflow_by_name)]
+
+
+def load_selection(targets: Sequence[str]) -> frozenset[str] | None:
+    """Import a worker's targets, and return the names of the workflows to serve; None means all registered workflows.
+
+    A target with a name selects that workflow. A location alone selects every workflow that its module defines or
+    imports.
+
+    Raises:
+        CommandError: a target has no workflow.
+    """
+    # Django has already imported the workflows of every app, so "all registered workflows" would be too many.
+    if django_project.has_app() and django_project.APP not in targets:
+        return frozenset(workflow.name for workflow in load_workflows(targets))
+    module_targets = [target for target in targets if _split(target)[1] is None]
+    load_workflows(module_targets)
+    if len(module_targets) == len(targets):
         return None
-    of_modules = frozenset(known_workflows() if modules else ())
-    return of_modules | {one.name for one in load_workflows([one for one in targets if one not in modules])}
+    # Read the registry before importing the named targets, whose modules may register other workflows too.
+    names_from_modules = frozenset(known_workflows() if module_targets else ())
+    return names_from_modules | {
+        workflow.name for workflow in load_workflows([target for target in targets if target not in module_targets])
+    }
 
 
 def named_workflows(targets: Sequence[str]) -> list[Workflow[..., Any]]:
-    """The workflows that targets name, without those that only their modules bring along."""
+    """Return the workflows that the targets name explicitly, skipping targets that are only a location."""
     return [load_workflow(target) for target in targets if _split(target)[1] is not None or _is_name(target)]
 
 
 def _is_name(target: str) -> bool:
-    """Whether a target is only the name of a workflow, which is enough in a Django project."""
+    """Return whether a target is a bare workflow name, which is allowed in a Django project.
+
+    If an imported module with workflows has the same name, the target means that module.
+    """
     return target in known_workflows() and django_project.has_app() and not _has_workflows(sys.modules.get(target))
 
 
@@ -102,21 +123,24 @@ def _has_workflows(module: ModuleType | None) -> bool:
 
 def target_files(targets: Sequence[str]) -> list[Path]:
     """Return the files that targets name, without importing them."""
-    return [Path(place) for place, _ in map(_split, targets) if place.endswith(".py")]
+    return [Path(location) for location, _ in map(_split, targets) if location.endswith(".py")]
 
 
 def _split(target: str) -> tuple[str, str | None]:
+    """Split a target into its location and its workflow name, which is None if the target has no name."""
+    # Reject a database URL first and without quoting it, because the other errors would print its password.
     if "://" in target or (may_have_password(target) and not os.path.isfile(target.rpartition(":")[0])):
         raise CommandError(
             "a URL is not a target; pass it with --db, and use module:workflow or file.py:workflow", _CODE
         )
-    place, sign, name = target.rpartition(":")
-    is_colon_of_drive = os.path.splitdrive(target)[0] == f"{place}:" and name.endswith(".py")
-    if not sign or is_colon_of_drive:
-        place, sign, name = target, "", ""
-    if not place or (sign and not name):
+    location, colon, name = target.rpartition(":")
+    # On Windows, the colon in ``C:\flow.py`` does not introduce a workflow's name.
+    is_colon_of_drive = os.path.splitdrive(target)[0] == f"{location}:" and name.endswith(".py")
+    if not colon or is_colon_of_drive:
+        location, colon, name = target, "", ""
+    if not location or (colon and not name):
         raise CommandError(f"{target!r} is not a target; use module:workflow or file.py:workflow", _CODE)
-    return place, name or None
+    return location, name or None
 
 
 def _workflows_of(module: ModuleType) -> list[Workflow[..., Any]]:
@@ -125,75 +149,95 @@ def _workflows_of(module: ModuleType) -> list[Workflow[..., Any]]:
 
 
 def _own(module: ModuleType) -> list[Workflow[..., Any]]:
-    """The workflows in a module: its own, else those that it imported."""
+    """Return the workflows that a module defines, or if there are none, those that it has imported by name.
+
+    The module of our Django app stands for all workflows of the project.
+    """
     if module.__name__ == django_project.APP:
         return list(known_workflows().values())
-    there = {one.name: one for one in vars(module).values() if isinstance(one, Workflow)}
-    if django_project.has_app():  # the workflows of Django's own tasks are not members of their module
-        there |= {name: one for name, one in known_workflows().items() if one.function.__module__ == module.__name__}
-    own = [one for one in there.values() if one.function.__module__ == module.__name__]
-    return own or list(there.values())
+    workflow_by_name = {member.name: member for member in vars(module).values() if isinstance(member, Workflow)}
+    if django_project.has_app():  # The workflows that wrap Django tasks are not attributes of their module.
+        workflow_by_name |= {
+            name: workflow
+            for name, workflow in known_workflows().items()
+            if workflow.function.__module__ == module.__name__
+        }
+    defined = [workflow for workflow in workflow_by_name.values() if workflow.function.__module__ == module.__name__]
+    return defined or list(workflow_by_name.values())
 
 
 def _names(workflows: Sequence[Workflow[..., Any]]) -> str:
-    return "the workflows " + ", ".join(one.name for one in workflows) if workflows else "no workflow"
+    return "the workflows " + ", ".join(workflow.name for workflow in workflows) if workflows else "no workflow"
 
 
-def _load(place: str) -> ModuleType:
-    with importing(place):
-        return import_and_record(lambda: _import_file(Path(place)) if place.endswith(".py") else _import_module(place))
+def _load(location: str) -> ModuleType:
+    """Import a module or file, and record which workflows the import registers (see `entry_modules.py`)."""
+    with importing(location):
+        return import_and_record(
+            lambda: _import_file(Path(location)) if location.endswith(".py") else _import_module(location)
+        )
 
 
 @contextmanager
-def importing(place: str) -> Iterator[None]:
-    """Turn what the import of a user's module raises into an error of the command."""
+def importing(location: str) -> Iterator[None]:
+    """Translate exceptions from importing the user's module at `location` into a `CommandError` with advice."""
     try:
         yield
     except BlockingCallError as error:
         if error.what != "osprotocol.run()":
             raise
-        raise CommandError(f"cannot import {place}: {_UNGUARDED}", _CODE) from None
+        raise CommandError(f"cannot import {location}: {_UNGUARDED}", _CODE) from None
     except (OSProtocolError, CommandError):
         raise
     except ModuleNotFoundError as error:
-        if error.name is not None and place.startswith(error.name):
-            raise CommandError(_missing(place), _CODE, ExitCode.NOT_FOUND) from None
-        raise _broken(place, error) from None
+        # Distinguish a target that does not exist from a target that imports a missing module.
+        if error.name is not None and location.startswith(error.name):
+            raise CommandError(_missing(location), _CODE, ExitCode.NOT_FOUND) from None
+        raise _broken(location, error) from None
     except KeyboardInterrupt:
         raise
     except BaseException as error:  # noqa: BLE001 - the user's module may raise anything, SystemExit too
-        raise _broken(place, error) from None
+        raise _broken(location, error) from None
 
 
-def _missing(place: str) -> str:
+def _missing(location: str) -> str:
+    """Return the message for a module that does not exist. In a Django project, suggest a similar workflow name."""
     if not django_project.has_app():
-        return f"module {place!r} does not exist"
+        return f"module {location!r} does not exist"
     names = list(known_workflows())
-    close = [name for name in names if name.endswith(f".{place}")] or difflib.get_close_matches(place, names, 1)
-    advice = f"did you mean {close[0]}?" if close else "'manage.py osp workflows' lists the workflows"
-    return f"there is no workflow or module {place!r}; {advice}"
+    similar_names = [name for name in names if name.endswith(f".{location}")] or difflib.get_close_matches(
+        location, names, 1
+    )
+    advice = f"did you mean {similar_names[0]}?" if similar_names else "'manage.py osp workflows' lists the workflows"
+    return f"there is no workflow or module {location!r}; {advice}"
 
 
-def _broken(place: str, error: BaseException) -> CommandError:
+def _broken(location: str, error: BaseException) -> CommandError:
     frames = traceback.extract_tb(error.__traceback__)
-    last = frames[-1] if frames else None
-    where = f" at {last.filename}:{last.lineno}" if last is not None and "importlib" not in last.filename else ""
+    last_frame = frames[-1] if frames else None
+    line_suffix = (
+        f" at {last_frame.filename}:{last_frame.lineno}"
+        if last_frame is not None and "importlib" not in last_frame.filename
+        else ""
+    )
     if isinstance(error, SyntaxError):
-        where = f" at {error.filename}:{error.lineno}"
+        line_suffix = f" at {error.filename}:{error.lineno}"
     text = error.msg if isinstance(error, SyntaxError) else str(error)
     if isinstance(error, RuntimeError) and "asyncio.run()" in text:
         text = _UNGUARDED
-    elif isinstance(error, SystemExit) and error.code == ExitCode.USAGE:  # argparse has read the options of `osp`
-        text, where = f"{text}; {_UNGUARDED}", ""
+    elif isinstance(error, SystemExit) and error.code == ExitCode.USAGE:
+        # Exit code 2 suggests that the script's argparse ran on import and rejected the options of `osp`.
+        text, line_suffix = f"{text}; {_UNGUARDED}", ""
     if type(error).__name__ == "AppRegistryNotReady" or "settings are not configured" in text:
-        return CommandError(f"cannot import {place}: Django is not set up; {django_project.ADVICE}", _CODE)
-    return CommandError(f"cannot import {place}: {type(error).__name__}: {text}{where}", _CODE)
+        return CommandError(f"cannot import {location}: Django is not set up; {django_project.ADVICE}", _CODE)
+    return CommandError(f"cannot import {location}: {type(error).__name__}: {text}{line_suffix}", _CODE)
 
 
 def _import_module(name: str) -> ModuleType:
-    here = str(Path.cwd())
-    if here not in sys.path:
-        sys.path.insert(0, here)
+    """Import a module by name, with the working directory on the path, as ``python -m`` does."""
+    working_directory = str(Path.cwd())
+    if working_directory not in sys.path:
+        sys.path.insert(0, working_directory)
     return importlib.import_module(name)
 
 
@@ -204,20 +248,26 @@ def _relative_levels(path: Path) -> int:
 
 
 def _import_from_package(path: Path, root: Path) -> ModuleType:
-    """Import a file under its name in the package below `root`, as the rest of that package does."""
+    """Import a file under its dotted name relative to `root`, so that its relative imports work."""
     if str(root) not in sys.path:
         sys.path.insert(0, str(root))
     parts = path.relative_to(root).with_suffix("").parts
     name = ".".join(parts).removesuffix(".__init__")
     spec = None if any("." in part for part in parts) else importlib.util.find_spec(parts[0])
-    places = [Path(place).resolve() for place in (spec and spec.submodule_search_locations) or ()]
-    if root / parts[0] not in places:
+    package_folders = [Path(folder).resolve() for folder in (spec and spec.submodule_search_locations) or ()]
+    # The top folder's name may contain a dot, or may resolve to another installed package.
+    if root / parts[0] not in package_folders:
         problem = f"{path} has relative imports, but {name} is not its module name; rename the folder {parts[0]}"
         raise CommandError(problem, _CODE)
     return importlib.import_module(name)
 
 
 def _import_file(path: Path) -> ModuleType:
+    """Import a Python file, or return its module if it is already imported.
+
+    A file with relative imports is imported as part of its package. Any other file becomes a top-level module named
+    after the file.
+    """
     if not path.is_file():
         raise CommandError(f"file {path} does not exist", _CODE, ExitCode.NOT_FOUND)
     path = path.resolve()
@@ -225,8 +275,11 @@ def _import_file(path: Path) -> ModuleType:
         for loaded_module in list(sys.modules.values()):
             if getattr(loaded_module, "__dict__", {}).get("__file__") == str(path):
                 return loaded_module
+    # `root` is the folder that contains the file's outermost package, or the file's own folder if it is in no package.
     root = next((folder for folder in path.parents if not (folder / "__init__.py").is_file()), path.parent)
     if levels := _relative_levels(path):
+        # The relative imports may reach above `root`, into packages without ``__init__.py``. `min` picks the outer
+        # folder.
         return _import_from_package(path, min(root, path.parents[min(levels, len(path.parents) - 1)]))
     if str(root) not in sys.path and root != path.parent:
         sys.path.append(str(root))  # so that the file can import its own package by name
@@ -235,10 +288,11 @@ def _import_file(path: Path) -> ModuleType:
     if loaded is not None:
         if getattr(loaded, "__file__", None) == str(path):
             return loaded
+        # Another module already has this name, as with a file called ``json.py``, and must not be replaced.
         name = f"osp_target_{name}"
     folder = str(path.parent)
     if folder not in sys.path:
-        sys.path.insert(0, folder)  # so that the file can import its neighbours, as when Python runs it
+        sys.path.insert(0, folder)  # so that the file can import its siblings, as when Python runs it
     spec = importlib.util.spec_from_file_location(name, path)
     assert spec is not None, "a .py file always has a spec"
     assert spec.loader is not None, "a .py file always has a loader"

@@ -1,4 +1,12 @@
-"""From words on the command line to values: inputs, answers, durations, labels."""
+"""Parses command-line text into values: durations, times, labels, answers and the inputs of workflows.
+
+`value_for` converts one text according to a JSON Schema, so that ``42`` is a number for an ``int`` parameter and a
+string for a ``str`` parameter. `input_of` builds a workflow's arguments from several *words* (command-line arguments).
+
+A workflow's *main parameter* is the one that may be passed without its name: the only required parameter, or the first
+if none is required (`only_name`). The arguments `option` and `subject` name what is being parsed, for error messages.
+`root` is the outermost schema, in which ``$ref`` is resolved.
+"""
 
 from __future__ import annotations
 
@@ -27,13 +35,15 @@ from osprotocol.protocol.retry import Retry
 
 _JSON_NUMBER = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][+-]?[0-9]+)?")
 _ISO = re.compile(r"\d{4}-\d\d-\d\d(\Z|T)|\d\d:\d\d(:|\Z)")
+"""Matches the start of an ISO 8601 date or time."""
 _DIGITS = 9
+"""The most digits that the count in ``--retry`` may have."""
 _MISSPELT = 0.75
-"""How alike two names are, from 0 to 1, if one is a mistake for the other."""
+"""The `difflib` similarity, from 0 to 1, at which one name is taken for a misspelling of another."""
 
 
 def duration(text: str, option: str) -> timedelta:
-    """``90s``, ``1h 30m``, ``5min``, ``7d``, ``PT2H``; a bare number is seconds."""
+    """Parse a duration such as ``90s``, ``1h 30m``, ``5min``, ``7d`` or ``PT2H``. A bare number means seconds."""
     seconds = read_duration(text, is_bare_allowed=True)
     if seconds is None:
         raise CommandError(f"{option}: {text!r} is not a duration; use 30s, 5m, 1h30m, 7d or 500ms")
@@ -48,7 +58,7 @@ def is_duration(text: str) -> bool:
 
 
 def is_bare_number(text: str) -> bool:
-    """Whether a text is a duration without a unit, which means seconds."""
+    """Return whether a text is a duration without a unit, which means seconds."""
     return is_duration(text) and not any(map(str.isalpha, text))
 
 
@@ -56,30 +66,33 @@ def moment(text: str, option: str, zone: tzinfo = UTC) -> datetime:
     """A date or instant (in this time zone unless it says otherwise), or a duration before now."""
     if is_duration(text):
         return to_datetime(SystemClock().now()) - duration(text, option)
-    found = _instant(text, option)
-    return found if found.tzinfo is not None else found.replace(tzinfo=zone)
+    parsed = _instant(text, option)
+    return parsed if parsed.tzinfo is not None else parsed.replace(tzinfo=zone)
 
 
 def start_time(text: str, option: str) -> datetime | timedelta:
-    """An instant with its time zone, the beginning of a day in this machine's time zone, or a duration from now."""
+    """Parse when a run should start: a delay, a time with its time zone, or a date.
+
+    A date means the start of that day in this machine's time zone. A time of day without a zone is rejected.
+    """
     if is_duration(text):
         return duration(text, option)
-    found = _instant(text, option)
-    if found.tzinfo is not None:
-        return found
+    parsed = _instant(text, option)
+    if parsed.tzinfo is not None:
+        return parsed
     try:
         read_date(text, None)
     except ValueError:
         raise CommandError(f"{option}: {text!r} has no time zone; add one, as in 2026-12-24T09:00+01:00") from None
-    return _in_local_zone(found, option)
+    return _in_local_zone(parsed, option)
 
 
 def ending(text: str, option: str) -> datetime:
-    """A date or instant, in this machine's time zone unless it says otherwise, or a duration from now."""
+    """Parse a time in the future: a duration from now, or a date or time, by default in this machine's time zone."""
     if is_duration(text):
         return to_datetime(SystemClock().now()) + duration(text, option)
-    found = _instant(text, option)
-    return found if found.tzinfo is not None else _in_local_zone(found, option)
+    parsed = _instant(text, option)
+    return parsed if parsed.tzinfo is not None else _in_local_zone(parsed, option)
 
 
 def _in_local_zone(local: datetime, option: str) -> datetime:
@@ -90,10 +103,12 @@ def _in_local_zone(local: datetime, option: str) -> datetime:
 
 
 def _instant(text: str, option: str) -> datetime:
+    """Parse a date or time in ISO 8601 or an everyday notation. The result is naive unless the text has a time zone."""
     with suppress(ValueError):
         return datetime.fromisoformat(text.strip().upper())
     for read in (read_date, read_moment):
         try:
+            # None means that the locale is unknown, so an ambiguous date is an error instead of a guess.
             return datetime.fromisoformat(read(text, None))
         except AmbiguousError as error:
             raise CommandError(f"{option}: {error}") from None
@@ -115,7 +130,8 @@ def retry(text: str) -> Retry:
         options["delay_ms"] = duration(delay, "--retry")
     policy = Retry(**options)
     if backoff:
-        # `replace` passes the limit explicitly, which avoids a Python warning whose advice fits no command line.
+        # `Retry` warns if its delays would reach the default `max_delay_ms`, with advice that does not fit a command
+        # line. `replace` passes that limit explicitly, which avoids the warning.
         policy = replace(policy, backoff=cast(Any, backoff))
         if cap_s := policy._reached_cap_s():
             say(f"--retry: no delay exceeds {cap_s:g} s; for longer ones, give the workflow Retry(max_delay_ms=...)")
@@ -123,44 +139,48 @@ def retry(text: str) -> Retry:
 
 
 def labels(pairs: Sequence[str]) -> dict[str, str]:
-    """``name=value`` pairs."""
-    parted = [pair.partition("=") for pair in pairs]
-    found: dict[str, str] = {}
-    for name, sign, value in parted:
-        if not name or not sign:
+    """Parse the ``NAME=VALUE`` pairs of ``--label``. A name may be repeated only with the same value."""
+    split_pairs = [pair.partition("=") for pair in pairs]
+    value_by_name: dict[str, str] = {}
+    for name, equals_sign, value in split_pairs:
+        if not name or not equals_sign:
             raise CommandError(f"--label: {name!r} must have the form NAME=VALUE")
-        if found.setdefault(name, value) != value:
+        if value_by_name.setdefault(name, value) != value:
             raise CommandError(f"--label: {name!r} has two values, but a run has one")
-    return found
+    return value_by_name
 
 
 def readers_mark() -> Mark:
-    """The decimal mark of the terminal's locale; None if that does not tell."""
+    """Return the decimal mark of the terminal's locale, or None if the locale does not determine it."""
     return decimal_mark(os.environ.get("LC_ALL") or os.environ.get("LC_NUMERIC") or os.environ.get("LANG", ""))
 
 
-def typed_value(text: str, schema: Any, what: str, root: Any = None) -> Any:
-    """As `value_for`, for what a person types at a prompt: there ``1.250`` is not taken for JSON without asking.
+def typed_value(text: str, schema: Any, subject: str, root: Any = None) -> Any:
+    """Parse what a person typed at a prompt. This is like `value_for`, but tries the locale's notation before JSON.
+
+    For example, ``1.250`` is valid JSON, but means 1250 to a German user.
 
     Raises:
         AmbiguousError: a number or date has two meanings in the terminal's locale.
     """
     value = _in_local_notation(text, plain_schema(schema, root), readers_mark())
-    return value_for(text, schema, what, root) if value is None else value
+    return value_for(text, schema, subject, root) if value is None else value
 
 
-def _in_local_notation(text: str, plain: Mapping[str, Any], mark: Mark) -> Any:
-    """The number, date, time or duration that a schema asks for, as JSON has it; None if the text is no such thing.
+def _in_local_notation(text: str, schema: Mapping[str, Any], mark: Mark) -> Any:
+    """Parse a number, date, time or duration in everyday notation into its JSON value.
+
+    Return None if the schema expects none of these types, or the text is not such a value.
 
     Raises:
-        AmbiguousError: it has two meanings.
+        AmbiguousError: the text has two meanings.
     """
     try:
-        if any(isinstance(one, Mapping) and DECIMAL in one for one in plain.get("anyOf", ())):
-            return read_number(text, mark)  # as text, which keeps its digits
-        match plain.get("type"), plain.get("format"):
-            case "integer" | "number" as kind, _:
-                return parse(read_number(text, mark, whole=kind == "integer"), "number")
+        if any(isinstance(variant, Mapping) and DECIMAL in variant for variant in schema.get("anyOf", ())):
+            return read_number(text, mark)  # A `Decimal` stays a string, which preserves its digits.
+        match schema.get("type"), schema.get("format"):
+            case "integer" | "number" as json_type, _:
+                return parse(read_number(text, mark, whole=json_type == "integer"), "number")
             case "string", "date":
                 return read_date(text, mark)
             case "string", "time":
@@ -174,129 +194,170 @@ def _in_local_notation(text: str, plain: Mapping[str, Any], mark: Mark) -> Any:
     except AmbiguousError:
         raise
     except (ValueError, InvalidValueError):
-        return None  # the type judges it, and names the field
+        return None  # Validation rejects the value later, with an error that names the field.
 
 
-def value_for(text: str, schema: Any, what: str, root: Any = None) -> Any:
-    """The value that a word means where this schema is wanted.
+def value_for(text: str, schema: Any, subject: str, root: Any = None) -> Any:
+    """Convert a command-line text to the JSON value that a schema expects. The result is not validated.
 
-    Where only text is wanted the word is the text (or a JSON string, with its quotes). Else it is JSON, and
-    what is not JSON is text; the type then says whether it fits. A number or date that is not JSON or ISO 8601 is
-    read as people write it. The locale plays no part, so that a script means the same everywhere.
+    The first rule that applies wins:
+
+    1. ``null`` is None if the schema allows that.
+    2. A number, date, time or duration in everyday notation is converted, if the schema expects one.
+    3. If the schema allows only strings, the text is kept, except that a quoted JSON string is decoded.
+    4. The text is parsed as JSON if possible, and is otherwise kept as a string.
+
+    The locale is ignored, so that a script means the same on every machine.
 
     Raises:
-        InvalidValueError: it begins like a JSON object or list, and is none; or it has two meanings.
+        InvalidValueError: the text starts like a JSON object or list but is invalid, or it has two meanings.
     """
     plain, is_nullable, _ = unwrap(schema, schema if root is None else root)
     if text == "null" and is_nullable:
         return None
-    is_json = bool(_JSON_NUMBER.fullmatch(text.strip()))
-    if not _ISO.match(text) and not (is_json and "anyOf" not in plain and plain.get("type") != "string"):
+    is_json_number = bool(_JSON_NUMBER.fullmatch(text.strip()))
+    # ISO 8601 and JSON numbers need no conversion, unless the number may stand for a string, such as a `Decimal` or a
+    # date like 20301231.
+    if not _ISO.match(text) and not (is_json_number and "anyOf" not in plain and plain.get("type") != "string"):
         try:
-            if (value := _in_local_notation(text, plain, "." if is_json else None)) is not None:
+            if (value := _in_local_notation(text, plain, "." if is_json_number else None)) is not None:
                 return value
         except AmbiguousError as error:
-            raise InvalidValueError(what, (("$", str(error)),)) from None
+            raise InvalidValueError(subject, (("$", str(error)),)) from None
     if is_text(schema, root):
         if len(text) > 1 and text[0] == text[-1] == '"':
             with suppress(InvalidValueError):
-                return parse(text, what)
+                return parse(text, subject)
         return text
     try:
-        return parse(text, what)
+        return parse(text, subject)
     except InvalidValueError:
         if text.lstrip()[:1] in ("{", "["):
             raise
         return text
 
 
-def input_of(words: Sequence[str], schema: dict[str, Any], what: str) -> dict[str, Any]:
-    """The arguments by name that the words after the target give.
+def input_of(words: Sequence[str], schema: dict[str, Any], subject: str) -> dict[str, Any]:
+    """Return a workflow's arguments by name, from the words after the target. `schema` describes its parameters.
 
-    They are ``key=value`` pairs and at most one other word: the value of the argument that is enough, or arguments as a
-    JSON object. If that argument is a model, or the only parameter is a dict, pairs may also name its fields.
+    The words are ``key=value`` pairs and at most one other word, which is the main parameter's value or a JSON object
+    of arguments. If the main parameter is a model, or the only parameter is a dict, pairs may also name its fields. For
+    ``def ship(order: Order, rush: bool = False)``, the words ``id=7 rush=true`` return ``{"order": {"id": 7}, "rush":
+    True}``.
     """
     pairs = [word for word in words if _is_pair(word)]
-    others = [word for word in words if not _is_pair(word)]
-    if len(others) > 1:
-        raise CommandError(f"{what}: use one JSON value, key=value pairs or @FILE", "input")
-    names, only = schema["properties"], only_name(schema)
-    if not others and (bare := _bare_pairs(pairs, schema, what)) is not None:
-        return {str(only): bare}
-    fields = _free_fields(schema, only)
+    unnamed_words = [word for word in words if not _is_pair(word)]
+    if len(unnamed_words) > 1:
+        raise CommandError(f"{subject}: use one JSON value, key=value pairs or @FILE", "input")
+    schema_by_parameter, main_name = schema["properties"], only_name(schema)
+    if not unnamed_words and (sole_argument := _bare_pairs(pairs, schema, subject)) is not None:
+        return {str(main_name): sole_argument}
+    main_fields = _free_fields(schema, main_name)
     for word in pairs:
         name = word.partition("=")[0]
-        if name not in names and name not in fields:
-            raise CommandError(f"{what}: unknown argument {name!r}; use {wanted(schema)}", "input")
-    given = _value_of(others[0], only, schema, what) if others else {}
-    of_only = _pairs([word for word in pairs if word.partition("=")[0] in fields], fields, schema, what)
-    if only is not None and of_only:
-        given[only] = {**given.get(only, {}), **of_only}
-    return {**given, **_pairs([word for word in pairs if word.partition("=")[0] in names], names, schema, what)}
+        if name not in schema_by_parameter and name not in main_fields:
+            raise CommandError(f"{subject}: unknown argument {name!r}; use {wanted(schema)}", "input")
+    arguments = _value_of(unnamed_words[0], main_name, schema, subject) if unnamed_words else {}
+    main_field_values = _pairs(
+        [word for word in pairs if word.partition("=")[0] in main_fields], main_fields, schema, subject
+    )
+    if main_name is not None and main_field_values:
+        arguments[main_name] = {**arguments.get(main_name, {}), **main_field_values}
+    return {
+        **arguments,
+        **_pairs(
+            [word for word in pairs if word.partition("=")[0] in schema_by_parameter],
+            schema_by_parameter,
+            schema,
+            subject,
+        ),
+    }
 
 
-def _bare_pairs(pairs: Sequence[str], schema: dict[str, Any], what: str) -> dict[str, Any] | None:
-    """The argument of a workflow of one parameter, if the pairs are its fields; None if they name the parameter."""
-    only, declared, other = only_name(schema), bare_fields(schema), other_bare_fields(schema)
-    texts = {name: text for name, _, text in (word.partition("=") for word in pairs)}
-    kinds = {name: declared.get(name, other) for name in texts}
-    if not texts or None in kinds.values():
+def _bare_pairs(pairs: Sequence[str], schema: dict[str, Any], subject: str) -> dict[str, Any] | None:
+    """Return the argument of a workflow with a single parameter, built from pairs that name the argument's fields.
+
+    Return None if the pairs are not such fields. A pair with the parameter's own name is ambiguous: ``order={...}``
+    passes the whole argument, but ``order=5`` sets a field if the type declares a field ``order``.
+    """
+    main_name, declared_fields, extra_field_schema = only_name(schema), bare_fields(schema), other_bare_fields(schema)
+    text_by_name = {name: text for name, _, text in (word.partition("=") for word in pairs)}
+    schema_by_name = {name: declared_fields.get(name, extra_field_schema) for name in text_by_name}
+    # A schema of None means that the parameter's type does not accept that field.
+    if not text_by_name or None in schema_by_name.values():
         return None
-    if only in texts:
-        is_whole = texts[only].lstrip().startswith(("{", "@")) or texts[only] == "null"
-        if len(texts) == 1 and (is_whole or only not in properties_of(schema["properties"][only], schema)):
+    if main_name in text_by_name:
+        is_whole_argument = text_by_name[main_name].lstrip().startswith(("{", "@")) or text_by_name[main_name] == "null"
+        if len(text_by_name) == 1 and (
+            is_whole_argument or main_name not in properties_of(schema["properties"][main_name], schema)
+        ):
             return None
-        if declared and only not in declared:
+        if declared_fields and main_name not in declared_fields:
             return None
-    return _pairs(pairs, kinds, schema, what)
+    return _pairs(pairs, schema_by_name, schema, subject)
 
 
-def _free_fields(schema: dict[str, Any], only: str | None) -> dict[str, Any]:
-    """The fields of the argument that is enough, if they can be told from arguments."""
-    fields = {} if only is None else properties_of(schema["properties"][only], schema)
-    return {} if only in fields else {name: kind for name, kind in fields.items() if name not in schema["properties"]}
+def _free_fields(schema: dict[str, Any], main_name: str | None) -> dict[str, Any]:
+    """Return the schemas, by name, of the main parameter's fields that cannot be confused with parameters.
+
+    The result is empty if a field has the main parameter's own name.
+    """
+    fields = {} if main_name is None else properties_of(schema["properties"][main_name], schema)
+    return (
+        {}
+        if main_name in fields
+        else {name: field_schema for name, field_schema in fields.items() if name not in schema["properties"]}
+    )
 
 
 def wanted(schema: dict[str, Any]) -> str:
     """What a workflow takes, as pairs; those in brackets may be left out."""
-    names, needed, only = [*schema["properties"]], [*schema.get("required", ())], only_name(schema)
-    if fields := _free_fields(schema, only):
-        names = [*fields, *(name for name in names if name != only)]
-        needed += plain_schema(schema["properties"][only], schema).get("required", ())
-    return " ".join(f"{name}=..." if name in needed else f"[{name}=...]" for name in names)
+    names, required, main_name = [*schema["properties"]], [*schema.get("required", ())], only_name(schema)
+    if fields := _free_fields(schema, main_name):
+        names = [*fields, *(name for name in names if name != main_name)]
+        required += plain_schema(schema["properties"][main_name], schema).get("required", ())
+    return " ".join(f"{name}=..." if name in required else f"[{name}=...]" for name in names)
 
 
-def _value_of(word: str, only: str | None, schema: dict[str, Any], what: str) -> dict[str, Any]:
+def _value_of(word: str, main_name: str | None, schema: dict[str, Any], subject: str) -> dict[str, Any]:
     """The arguments that one word gives."""
-    kind = {} if only is None else schema["properties"][only]
-    wants_text = only is not None and is_text(kind, schema)
+    main_schema = {} if main_name is None else schema["properties"][main_name]
+    wants_text = main_name is not None and is_text(main_schema, schema)
     if is_json_file(word) and not wants_text and not word.startswith("@") and os.path.isfile(word):
         word = "@" + word
-    text, is_file_of_json = text_of(word), word.startswith("@") and is_json_file(word)
+    text, is_from_json_file = text_of(word), word.startswith("@") and is_json_file(word)
     if text.lstrip()[:1] == "{" and (not wants_text or _names_any(text, schema["properties"])):
-        return dict(named(parse(text, what), schema))
-    if wants_text and is_file_of_json:
-        return {str(only): _text_in_json_file(word, text, str(only), what)}
-    if only is None:
-        raise CommandError(f"{what}: use key=value pairs or a JSON object: {wanted(schema)}", "input")
-    return {only: value_for(text, kind, what, schema)}
+        return dict(named(parse(text, subject), schema))
+    if wants_text and is_from_json_file:
+        return {str(main_name): _text_in_json_file(word, text, str(main_name), subject)}
+    if main_name is None:
+        raise CommandError(f"{subject}: use key=value pairs or a JSON object: {wanted(schema)}", "input")
+    return {main_name: value_for(text, main_schema, subject, schema)}
 
 
-def _text_in_json_file(word: str, text: str, name: str, what: str) -> str:
-    """The argument in a JSON file that does not name it: the file's text, as released, unless the name is misspelt."""
-    value = parse(text, what)
+def _text_in_json_file(word: str, text: str, name: str, subject: str) -> str:
+    """Return the value for the string parameter `name` from a JSON file that has no key for any parameter.
+
+    A JSON string is decoded. Anything else is passed as the file's whole text, as earlier releases did. The exception
+    is an object whose only key looks like a misspelling of `name`, such as ``{"promt": "..."}``, which is rejected.
+    """
+    value = parse(text, subject)
     if isinstance(value, str):
         return value
     if isinstance(value, dict) and len(value) == 1 and isinstance(next(iter(value.values())), str):
         for key in get_close_matches(name, value, cutoff=_MISSPELT):
             advice = f"to pass the file as text, use {name}={word}"
-            raise CommandError(f"{what}: {word[1:]} has {key!r}, not {name!r}; correct it, or, {advice}", "input")
+            raise CommandError(f"{subject}: {word[1:]} has {key!r}, not {name!r}; correct it, or, {advice}", "input")
     say(f"{word[1:]} has no field {name!r}, so its whole text is that argument")
     return text
 
 
 def _names_any(text: str, names: Mapping[str, Any]) -> bool:
-    """Whether a text is a JSON object with one of these names, or a broken one that begins with one."""
+    """Return whether a text is a JSON object with one of `names` as a key, ignoring case.
+
+    If the JSON is invalid, its first key decides, even in single or curly quotes. The user then gets a syntax error
+    instead of a run with the broken JSON as its text.
+    """
     try:
         keys = list(parse(text, "input"))
     except InvalidValueError:
@@ -305,17 +366,18 @@ def _names_any(text: str, names: Mapping[str, Any]) -> bool:
 
 
 def _is_pair(word: str) -> bool:
-    name, sign, _ = word.partition("=")
-    return bool(sign) and bool(re.fullmatch(r"[A-Za-z_][\w.-]*", name))
+    name, equals_sign, _ = word.partition("=")
+    return bool(equals_sign) and bool(re.fullmatch(r"[A-Za-z_][\w.-]*", name))
 
 
-def _pairs(words: Sequence[str], wanted: Mapping[str, Any], schema: Any, what: str) -> dict[str, Any]:
-    value: dict[str, Any] = {}
+def _pairs(words: Sequence[str], schema_by_name: Mapping[str, Any], root: Any, subject: str) -> dict[str, Any]:
+    """Parse ``key=value`` words into a dict, each by the schema for its key. A value may be ``@FILE``."""
+    value_by_name: dict[str, Any] = {}
     for word in words:
         name, _, text = word.partition("=")
-        if name in value:
-            raise CommandError(f"{what}: {name!r} is given twice", "input")
-        value[name] = value_for(
-            text_of(text) if text.startswith("@") else text, wanted[name], f"{what}, {name}", schema
+        if name in value_by_name:
+            raise CommandError(f"{subject}: {name!r} is given twice", "input")
+        value_by_name[name] = value_for(
+            text_of(text) if text.startswith("@") else text, schema_by_name[name], f"{subject}, {name}", root
         )
-    return value
+    return value_by_name
