@@ -1,4 +1,9 @@
-"""The progress display of `osp run` and of scripts: a live bar in a terminal, lines, or nothing."""
+"""The progress display of `osp run` and of scripts, and the functions that format progress as text.
+
+There are three displays: `Bar` is a live bar for terminals, `Lines` prints a line for each change, and their base class
+`Display` shows nothing. `cli/interactive/follow.py` and `script_output.py` drive them. A caller enters `opened`, calls
+`show` and `log` as the run changes, and calls `hide` before it prompts the user.
+"""
 
 from __future__ import annotations
 
@@ -23,14 +28,15 @@ if TYPE_CHECKING:
 _STEPS_SHOWN = 2
 _REDRAW_S = 0.1
 _FRAME = re.compile(r'File ".*", line \d+')
+"""Matches the file and line of a frame in a traceback."""
 
 
 class Display:
-    """Shows nothing."""
+    """The interface of all displays. This base class shows nothing, and is used for quiet output."""
 
     @contextmanager
     def opened(self) -> Iterator[None]:
-        """Share the terminal with the workflow's code. Enter it before any of that executes."""
+        """Activate the display for the duration of the block. Enter it before any workflow code can print."""
         yield
 
     def show(self, run: RunSnapshot, running: Sequence[StepRecord] = ()) -> None:
@@ -48,6 +54,7 @@ class Lines(Display):
 
     def __init__(self) -> None:
         self._last_text_by_key: dict[str, str] = {}
+        """The text last printed for each subject. The key is "" for the run, a step's position, or ``limit NAME``."""
 
     def show(self, run: RunSnapshot, running: Sequence[StepRecord] = ()) -> None:
         """Write a line for each change in the status or progress of the run or of a step."""
@@ -67,16 +74,22 @@ class Lines(Display):
 
 
 class Bar(Display):
-    """Shows a progress bar below all other output, on standard error, except at a debugger's prompt."""
+    """Shows a progress bar on standard error, below all other output. The bar disappears at a debugger's prompt.
+
+    Rich only renders the bar to a string. `StatusLine` draws that string, and keeps it out of the way of the program's
+    own output.
+    """
 
     def __init__(self) -> None:
         self._progress = _new_progress()
         self._task = self._progress.add_task("", total=None, count="")
         self._line = StatusLine()
         self._lock = threading.Lock()
+        """Guards `_is_shown` and drawing, which the event loop and the animation thread share."""
         self._is_shown = False
         self._was_hidden = False
         self._shown_tracebacks: set[tuple[str | None, tuple[str, ...]]] = set()
+        """The (step name, frames) of each traceback that has been printed."""
 
     @contextmanager
     def opened(self) -> Iterator[None]:
@@ -121,19 +134,20 @@ class Bar(Display):
             count=count_text(run.progress),
         )
         with self._lock:
-            is_returning, self._is_shown = not self._is_shown, True
-            self._line.reclaim(is_line_ended=is_returning and self._was_hidden)  # it is hidden for our own prompts
-            if is_returning:
+            is_reappearing, self._is_shown = not self._is_shown, True
+            # The bar is hidden during our own prompts. When it reappears, the user's Enter has ended the prompt's line.
+            self._line.reclaim(is_line_ended=is_reappearing and self._was_hidden)
+            if is_reappearing:
                 self._draw()
 
     def log(self, line: LogLine) -> None:
         """Write the log line above the bar. If many items fail in the same place, only the first has its traceback."""
         if isinstance(traceback := line.fields.get("traceback"), str):
-            place = line.step, tuple(_FRAME.findall(traceback))
-            if place in self._shown_tracebacks:
+            failure_site = line.step, tuple(_FRAME.findall(traceback))
+            if failure_site in self._shown_tracebacks:
                 fields = {name: value for name, value in line.fields.items() if name != "traceback"}
                 line = line.model_copy(update={"fields": fields})
-            self._shown_tracebacks.add(place)
+            self._shown_tracebacks.add(failure_site)
         say(log_text(line))
 
     def hide(self) -> None:
@@ -176,7 +190,7 @@ def bar_text(run: RunSnapshot) -> str:
 
 
 def running_text(running: Sequence[StepRecord]) -> str:
-    """Return the running steps, with their progress and elapsed time."""
+    """Return the bar's text about the running steps, with their progress and elapsed time."""
     texts = [
         f" · {clean(step.name)}{progress_text(step.progress)[:40]} {duration(so_far(step.started_at))}"
         for step in running[:_STEPS_SHOWN]
@@ -186,7 +200,7 @@ def running_text(running: Sequence[StepRecord]) -> str:
 
 
 def limits_text(run: RunSnapshot) -> str:
-    """Return the limits that steps wait for, and why."""
+    """Return the bar's text about the limits that steps are waiting for."""
     return "".join(f" · waits for {clean(awaited(wait))}" for wait in limit_waits(run)[:_STEPS_SHOWN])
 
 
@@ -201,7 +215,7 @@ def own_title(run: RunSnapshot) -> str:
 
 
 def progress_text(progress: ExecutionProgress | None) -> str:
-    """Return progress as `` 2/3 writing``; empty if there is none."""
+    """Return progress as `` 2/3 writing``, with a leading space; empty if there is none."""
     if progress is None:
         return ""
     parts = [count_text(progress), for_terminal(clean(progress.message or ""))]
@@ -211,10 +225,10 @@ def progress_text(progress: ExecutionProgress | None) -> str:
 def log_text(line: LogLine) -> str:
     """Format a log line. Multi-line fields, such as a traceback, are indented below it."""
     step = f" [{clean(line.step)}]" if line.step else ""
-    text, below = f"{line.at:%H:%M:%S} {clean(line.level)}{step} {clean(line.message)}", ""
+    text, multiline_fields = f"{line.at:%H:%M:%S} {clean(line.level)}{step} {clean(line.message)}", ""
     for name, value in line.fields.items():
         if isinstance(value, str) and "\n" in value.rstrip("\n"):
-            below += f"\n  {clean(name)}:\n" + indent(clean(value.rstrip("\n"), lines=True), "    ")
+            multiline_fields += f"\n  {clean(name)}:\n" + indent(clean(value.rstrip("\n"), lines=True), "    ")
         else:
             text += f" {clean(name)}={clean(value)}"
-    return text + below
+    return text + multiline_fields

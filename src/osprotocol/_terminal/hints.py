@@ -1,4 +1,8 @@
-"""`Hints`: what `osp run` and scripts tell a person about a run, with the command that moves it."""
+"""Builds the hints that `osp run` and scripts print: a sentence about a run, and the command that moves it forward.
+
+For example: ``run X is paused; resume it with: osp resume X``. Each command includes the options that lead to the same
+database, so the user can paste it into another terminal. This module only returns text; its callers print it.
+"""
 
 from __future__ import annotations
 
@@ -19,19 +23,25 @@ _PROMPT_CHARACTERS = 300
 
 
 def had_ended(run: RunSnapshot, started_at: datetime) -> bool:
-    """Return whether a start with a key has found a run that had ended before that start."""
+    """Return whether the run had already ended at `started_at`, when the caller tried to start it.
+
+    That happens when an idempotency key matches an old run, so that nothing is executed.
+    """
     return run.idempotency_key is not None and run.ended_at is not None and run.ended_at < started_at
 
 
 def _answers_to(request: Request) -> tuple[str, str | None]:
-    """Return the arguments of `osp` that answer a request, and a text about the other answers."""
+    """Return the arguments of `osp` for the usual answer to a request, and a text about other answers or None."""
     if request.kind == "approval":
         by = " --by NAME" if request.approvers or request.required_approvals > 1 else ""
         return f"approve {request.id}{by}", f"or: reject {request.id}{by}"
+    # An interrupt is an input that also accepts approve and reject. An untyped one accepts any other value too.
     if is_interrupt(request):
         by = " --by NAME" if request.approvers else ""
         other = f"; or: respond {request.id} VALUE{by}" if is_untyped_interrupt(request) else ""
         return f"approve {request.id}{by}", f"True; for False: reject {request.id}{by}{other}"
+    # The next two are attention requests: about a rejected approval whose verdict the code never read, and about the
+    # undo of a saga.
     if is_about_rejection(request.kind, request.payload):
         return f"cancel {request.run_id}", f"to continue anyway: respond {request.id} retry"
     if is_about_undo(request.kind, request.payload):
@@ -44,10 +54,10 @@ class Hints:
     """Builds the hints for the runs of one database and target.
 
     Attributes:
-        prefix: the beginning of each command: ``osp``, with the options that lead to the database.
-        target: the target from which `osp` imports the workflow.
-        is_remote: the workers of a server execute the runs.
-        suffix: the end of each command.
+        prefix: the start of each command: ``osp``, with the options that lead to the database.
+        target: the argument from which `osp` imports the workflow, such as ``flow.py:publish``.
+        is_remote: whether the workers of a server execute the runs.
+        suffix: options to append to each command.
     """
 
     prefix: str
@@ -60,7 +70,7 @@ class Hints:
         return f"{self.prefix} {arguments}{self.suffix}"
 
     def open_request(self, request: Request, *, gap: str = "  ") -> str:
-        """Return the question of an open request, and the `answer` to it."""
+        """Return a hint with the prompt of an open request and the command that answers it. `gap` is as in `answer`."""
         question = short(" ".join(request.prompt.split()), _PROMPT_CHARACTERS)
         answer = self.answer(request, gap=gap)
         return f"run {request.run_id} is waiting for {request.kind} {question!r}; answer with: {answer}"
@@ -71,23 +81,29 @@ class Hints:
         return self.command(arguments) + (f"{gap}({alternatives})" if alternatives else "")
 
     def awaited_message(self, run: RunSnapshot, wait: Waiting) -> str | None:
-        """Return which message a run or its child awaits, and how to send it; None for a call, which programs make."""
+        """Return a hint about the message that a run or its child awaits, with the command that sends it.
+
+        Return None if the message is a call to the run, which programs make and people do not.
+        """
+        # For a message, `wait.prompt` is the message's name.
         if (wait.prompt or "").endswith(calls.SUFFIX):
             return None
         send = self.command(f"send {wait.prompt} VALUE --key {system.quote(wait.key or '')}")
         return f"run {wait.run_id or run.id} is waiting for message {wait.prompt!r}; send it with: {send}"
 
     def pause(self, run: RunSnapshot, wait: Waiting) -> str:
-        """Return that a run or its child is paused, and how to resume it."""
+        """Return a hint that a run or its child is paused, with the command that resumes it."""
         run_id = wait.run_id or run.id
         return f"run {run_id} is paused; resume it with: {self.command(f'resume {run_id}')}"
 
     def continuation(self, run: RunSnapshot, *, repeat: str | None = None) -> str:
-        """Return how a run continues after this process has left it, starting with resuming it if it is paused.
+        """Return how a run continues after this process exits, as the end of a sentence: ``continues with: ...``.
+
+        If the run or a child is paused, the commands to resume it come first.
 
         Args:
             run: the unfinished run.
-            repeat: what the user can simply repeat, because that finds this run again: "command" or "script".
+            repeat: "command" or "script" if repeating that finds this run again; otherwise None.
         """
         if self.is_remote:
             return f"continues on the server; see it with: {self.command(f'show {run.id}')}"
@@ -99,7 +115,7 @@ class Hints:
         return f"continues when you repeat this {repeat}\n  in a worker instead, it {in_worker}"
 
     def failure(self, run: RunSnapshot, saga_clause: str = "") -> str:
-        """Return what to do about a run that has just failed. `saga_clause` says what a retry does with its sagas."""
+        """Return the hint for a run that has just failed. `saga_clause` says which sagas a retry repeats, if any."""
         return f"run {run.id} has failed; after a repair, {self._retry(run, saga_clause)}"
 
     def _retry(self, run: RunSnapshot, saga_clause: str = "") -> str:

@@ -1,4 +1,8 @@
-"""What the retry of one run does with its sagas, for the hint before a retry and the confirmation after it."""
+"""Describes which sagas a retry executes again, for the hint before a retry and the confirmation after it.
+
+A retry normally reuses completed steps. The steps of a saga that was rolled back have been undone, so they execute
+again, and the user should know that.
+"""
 
 from __future__ import annotations
 
@@ -10,15 +14,15 @@ from osprotocol.execution import Execution
 
 
 async def saga_clause(source: Execution[Any], retry_id: str | None = None) -> str:
-    """Return that a retry repeats the sagas that an ended run has rolled back; "" if it repeats none.
+    """Return a clause that says which rolled-back sagas a retry repeats, or "" if it repeats none.
 
-    A server does not tell what a retry will repeat, so its runs also get "".
+    A server does not report this, so the result for its runs is "" too.
 
     Args:
         source: the failed or cancelled run.
-        retry_id: its retry, if that exists already.
+        retry_id: the id of the retry, or None if the run has not been retried yet.
     """
-    # These are slow to import, and the commands that steer the runs of a server do without them.
+    # These are slow to import, so load them only when a clause is needed.
     from osprotocol._engine.engine import EmbeddedEngine
     from osprotocol._engine.runs.previews import read_repeated_sagas
 

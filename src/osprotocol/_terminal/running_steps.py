@@ -1,4 +1,8 @@
-"""`RunningSteps`: the long-running steps of a followed run, for its progress display."""
+"""Tracks the long-running steps of a followed run, for its progress display.
+
+Once steps have been running for a while, the worker reports them in a `STEPS_RUNNING` event. Short steps never appear.
+The follower of a run passes every event to `RunningSteps.apply`.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +22,10 @@ class RunningSteps:
             for step in event.data["steps"]:
                 fields = {**step, "kind": "step", "status": "running", "attempts": step["attempt"]}
                 self._step_by_key[step["key"]] = load(StepRecord, fields)
+        # The run has ended, been parked or begun another attempt, so none of its earlier steps is still running.
         elif event.type in STEPS_OVER:
             self._step_by_key.clear()
+        # Any other event at a step's position means that its try is over.
         elif event.key is not None:
             self._step_by_key.pop(event.key, None)
 

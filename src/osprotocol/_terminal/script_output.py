@@ -1,4 +1,12 @@
-"""`ScriptOutput`: what `osprotocol.run()` prints on standard error. It never reads from the terminal."""
+"""Prints the progress and hints of `osprotocol.run()` on standard error.
+
+A script that waits for a person would otherwise seem to hang. So `ScriptOutput` prints what the run waits for and the
+`osp` command that ends the wait, and shows a progress bar in a terminal. Unlike `osp run`, it never reads from the
+terminal.
+
+The caller creates a `ScriptOutput` and enters `opened` before starting the run, and then awaits the result inside
+`following`.
+"""
 
 from __future__ import annotations
 
@@ -31,38 +39,42 @@ from osprotocol.workflow import Workflow, running
 
 _REFRESH_INTERVAL_S = 0.2
 _WAITS_AT_ONCE = 10
-"""A fan-out may open thousands of requests together. Beyond this number, they are only counted."""
+"""The most new waits that one refresh prints. The rest are only counted, because a fan-out may open thousands."""
 
 
 class ScriptOutput:
-    """Shows the progress of a script's run in a terminal, and says everywhere what the run waits for."""
+    """The output for one call of `osprotocol.run()`. Waits are printed even if standard error is not a terminal."""
 
     def __init__(self, workflow: Workflow[..., Any]) -> None:
         self._workflow = workflow
         self._began_at = real_now()
-        # Calls in other threads, or in a step, would compete for the same line.
+        # Calls from other threads or from inside a run would compete for the bar's line. `running` is None outside a
+        # run's code.
         owns_terminal = threading.current_thread() is threading.main_thread() and running.get() is None
         self._display = Bar() if owns_terminal and can_show_bar() else Display()
         self._running = RunningSteps()
         self._announced: set[tuple[object, ...]] = set()
+        """The `_identity` of each current wait that has been reported, and ``(run.stuck,)`` for a paused queue or
+        workflow."""
 
     def opened(self) -> AbstractContextManager[None]:
-        """Share the terminal with the workflow's code. Enter it before any of that executes."""
+        """Return a context manager that activates the display. Enter it before any workflow code can print."""
         return self._display.opened()
 
     @asynccontextmanager
     async def following(self, client: Client, execution: Execution[Any]) -> AsyncIterator[None]:
-        """Follow a run while the block awaits its result. If the block ends without one, say what to do next."""
+        """Show a run while the block awaits its result. After a failure or Ctrl-C, tell the user what to do next."""
         hints = _hints_for(client, self._workflow)
-        is_old = execution.status.is_final and had_ended(execution.snapshot, self._began_at)
-        if is_old and (execution.status is not RunStatus.COMPLETED or is_terminal(sys.stderr)):
+        had_ended_before = execution.status.is_final and had_ended(execution.snapshot, self._began_at)
+        # The idempotency key matched an old run. If that run completed, only a terminal gets the notice.
+        if had_ended_before and (execution.status is not RunStatus.COMPLETED or is_terminal(sys.stderr)):
             _say(hints.ended_earlier(execution.snapshot))
         try:
             async with self._watching(client, execution, hints):
                 yield
         except RunFailedError as error:
             if is_terminal(sys.stderr):
-                # The traceback would scroll a printed hint away.
+                # Attach the hint to the exception, because the traceback would scroll a printed hint out of view.
                 error.add_note(hints.failure(execution.snapshot, await saga_clause(execution)))
             raise
         except asyncio.CancelledError:  # asyncio's reaction to Ctrl-C
@@ -73,6 +85,7 @@ class ScriptOutput:
 
     @asynccontextmanager
     async def _watching(self, client: Client, execution: Execution[Any], hints: Hints) -> AsyncIterator[None]:
+        """Run the background tasks that update the output for the duration of the block."""
         tasks = [start_task(self._refresh_on_changes(client, execution, hints))]
         if isinstance(self._display, Bar):
             tasks.append(start_task(self._track_running_steps(execution)))
@@ -88,49 +101,53 @@ class ScriptOutput:
                 self._running.apply(event)
 
     async def _refresh_on_changes(self, client: Client, execution: Execution[Any], hints: Hints) -> None:
-        """Read the run a few times a second at most, and not at all while it does not change."""
+        """Refresh the output after the run changes, at most a few times a second, until cancelled."""
         with execution._listening() as updates:
             while True:
                 await asyncio.sleep(_REFRESH_INTERVAL_S)
+                # The queue is only a wakeup signal. One snapshot covers all the updates so far.
                 while not updates.empty():
                     updates.get_nowait()
                 try:
                     run = execution.snapshot
                     await self._announce_waits(client, run, hints)
                 except OSProtocolError:
-                    continue  # the database is away, and the open question must still be printed when it is back
+                    continue  # The database is unavailable. Retry without waiting for an update, or a wait is missed.
                 self._display.show(run, self._running.steps)
                 await updates.get()
 
     async def _announce_waits(self, client: Client, run: RunSnapshot, hints: Hints) -> None:
         """Print each wait for a person that has begun since the last call."""
-        waits = [wait for wait in run.waiting_on if wait.kind != "place"]  # a slot becomes free by itself
+        # The kind "place" is a wait for a slot of a limit, which ends without anyone's help.
+        waits = [wait for wait in run.waiting_on if wait.kind != "place"]
         new_waits = [wait for wait in waits if _identity(wait) not in self._announced]
         texts = [await _describe(client, run, wait, hints) for wait in new_waits[:_WAITS_AT_ONCE]]
-        if more := len(new_waits[_WAITS_AT_ONCE:]):
+        if omitted_count := len(new_waits[_WAITS_AT_ONCE:]):
             advice = f"see the requests with: {hints.command('inbox')}  (all waits: show {run.id})"
-            texts.append(f"run {run.id} has {more:,} more waits; {advice}")
-        current = set(map(_identity, waits))
+            texts.append(f"run {run.id} has {omitted_count:,} more waits; {advice}")
+        current_identities = set(map(_identity, waits))
         if is_pause(run.stuck):
-            current.add((run.stuck,))
+            current_identities.add((run.stuck,))
             if (run.stuck,) not in self._announced:
                 texts.append(f"run {run.id} is waiting: {clean(run.stuck)}")
-        self._announced = current
+        self._announced = current_identities
         for text in filter(None, texts):
             _say(text)
 
 
 def _identity(wait: Waiting) -> tuple[object, ...]:
+    """Return a key that identifies the same wait across snapshots."""
     return wait.kind, wait.run_id, wait.request_id, wait.since
 
 
 async def _describe(client: Client, run: RunSnapshot, wait: Waiting, hints: Hints) -> str | None:
-    """Return what a run waits for, and the command that ends the wait; None if no person has to act."""
+    """Return what a run waits for, with the command that ends the wait; None if there is nothing to print."""
     if wait.kind == "paused":
         return hints.pause(run, wait)
     if wait.kind == "message":
         return hints.awaited_message(run, wait)
-    # Without handlers, `logging` prints the engine's alert about attention to standard error.
+    # Without handlers, `logging` prints the engine's alert about an attention request to standard error, so a hint
+    # would repeat it.
     log = logging.getLogger("osprotocol")
     prints_alerts = log.isEnabledFor(logging.WARNING) and not log.hasHandlers()
     if wait.request_id is None or (wait.kind == "attention" and prints_alerts):
@@ -145,7 +162,7 @@ async def _describe(client: Client, run: RunSnapshot, wait: Waiting, hints: Hint
 
 
 def _interruption(run: RunSnapshot, hints: Hints) -> str:
-    """Return how to continue a run that the script leaves."""
+    """Return the message after Ctrl-C, which says how to continue the unfinished run."""
     has_key = run.idempotency_key is not None
     text = f"\nrun {run.id} is {run.status.value}; it {hints.continuation(run, repeat='script' if has_key else None)}"
     if has_key:
@@ -154,10 +171,12 @@ def _interruption(run: RunSnapshot, hints: Hints) -> str:
 
 
 def _hints_for(client: Client, workflow: Workflow[..., Any]) -> Hints:
+    """Return a `Hints` whose commands reach the script's database and import its workflow."""
     address = client._target.url if client._target is not None else ""
     suffix = ""
     if address.startswith("sqlite:") and address_in_environment() is not None:
-        # The terminal in which the user answers may lack the variable. A URL is not repeated: it may need a password.
+        # The terminal in which the user answers may lack OSP_URL, so name the file. Other URLs are not repeated,
+        # because they may need a password.
         suffix = f" --db {system.quote(address.removeprefix('sqlite:'))}"
     return Hints(engine_of(client).notices.command, _target_of(workflow), is_server(address), suffix)
 
@@ -170,7 +189,7 @@ def _target_of(workflow: Workflow[..., Any]) -> str:
         name = spec.name  # with ``python -m``, it is not "__main__"
     file = getattr(module, "__file__", None) or ""
     if "." not in name and file.endswith(".py") and Path(file).stem != "__init__":
-        name = _short_path(file)  # Python has found it in the script's folder, where `osp` does not look
+        name = _short_path(file)  # Use the path, because `osp` does not search the script's folder for modules.
     return "TARGET" if name == "__main__" else f"{name}:{workflow.name}"
 
 

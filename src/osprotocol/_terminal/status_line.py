@@ -1,4 +1,12 @@
-"""`StatusLine`: one line at the end of a terminal's output that makes way for whatever the program prints."""
+"""Keeps one status line at the bottom of a terminal without disturbing the program's own output or prompts.
+
+`Bar` in `display.py` draws the progress bar with it, while workflow code in the same process may print or prompt at any
+time. So `StatusLine` wraps two methods of the standard streams:
+
+- ``write`` erases the line, writes the program's text, and redraws the line below it.
+- ``fileno`` reveals code that is about to bypass ``write``, as `input` does. That code *borrows* the terminal, and the
+  line stays hidden until the borrowing step ends or, for other code, until `reclaim` is called.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +25,9 @@ from osprotocol.context import CurrentStep
 from osprotocol.workflow import running
 
 _ERASE = "\r\x1b[2K"
+"""Moves the cursor to the start of the line and clears the line."""
 _STDERR = 2
+"""The file descriptor of standard error."""
 
 
 class StatusLine:
@@ -30,19 +40,25 @@ class StatusLine:
     def __init__(self) -> None:
         self._terminal = sys.stderr
         self._write = sys.stderr.write
+        """The original ``write`` of standard error, from before `opened` wraps it."""
         self._never_echoes = system.hides_typed_line(_STDERR)
+        """Whether echo was already off at the start. If so, echo being off does not indicate a password prompt."""
         self._pid = os.getpid()
         self._lock = threading.RLock()
         self._text = ""
         self._is_drawn = False
         self._has_open_line = False
+        """Whether the program's last write did not end with a newline. Drawing would then erase that text."""
         self._borrowers: set[object] = set()
+        """The code that has called ``fileno``, as values of `running`: a step, other code of a run, or None outside a
+        run."""
 
     @contextmanager
     def opened(self) -> Iterator[None]:
-        """Observe the standard streams that lead to a terminal, and erase the line at the end.
+        """Wrap the standard streams that are terminals for the duration of the block, and erase the line afterward.
 
-        The streams are not replaced, because logging handlers and debuggers keep the objects that they have found.
+        The stream objects are patched rather than replaced, because logging handlers and debuggers keep references to
+        them.
         """
         with ExitStack() as stack:
             for stream in {sys.stdout, sys.stderr}:
@@ -62,10 +78,12 @@ class StatusLine:
                 self._erase()
 
     def reclaim(self, *, is_line_ended: bool = False) -> None:
-        """Take the terminal back from all code but running steps. Call it on the event loop, which that code blocks.
+        """Take the terminal back from all borrowers except running steps.
+
+        Call this on the event loop. Those other borrowers block the loop while they prompt, so they must have finished.
 
         Args:
-            is_line_ended: the user has ended a line that the program left open, by answering its prompt.
+            is_line_ended: whether the user has ended the program's incomplete line, by pressing Enter at its prompt.
         """
         with self._lock:
             self._borrowers = set(filter(_is_running_step, self._borrowers))
@@ -73,7 +91,7 @@ class StatusLine:
                 self._has_open_line = False
 
     def _pass_on(self, stream: TextIO, write: Callable[[str], int], text: str) -> int:
-        is_forked = os.getpid() != self._pid  # the lock may have been copied while another thread held it
+        is_forked = os.getpid() != self._pid  # A fork may have copied the lock while another thread held it.
         if is_forked or not text or not isinstance(text, str):
             return write(text)
         if debugger.is_caller():  # the line is set again when the debugger has continued
@@ -97,10 +115,13 @@ class StatusLine:
         return fileno()
 
     def _is_lent(self) -> bool:
-        self._borrowers = {code for code in self._borrowers if not _is_ended_step(code)}
+        """Forget the borrowing steps that have ended, and return whether any borrower remains."""
+        self._borrowers = {borrower for borrower in self._borrowers if not _is_ended_step(borrower)}
         return bool(self._borrowers)
 
     def _draw(self) -> None:
+        """Draw the line, unless something else is using the terminal. The caller holds the lock."""
+        # If echo has been turned off, some program is probably asking for a password.
         is_prompting = not self._never_echoes and system.hides_typed_line(_STDERR)
         if is_prompting or system.is_background_job(_STDERR):
             self._is_drawn = False  # erasing the line would now erase the other program's prompt
@@ -119,24 +140,24 @@ class StatusLine:
             self._terminal.flush()
 
 
-def _is_ended_step(code: object) -> bool:
-    return getattr(code, "_is_over", False)
+def _is_ended_step(borrower: object) -> bool:
+    return getattr(borrower, "_is_over", False)
 
 
-def _is_running_step(code: object) -> bool:
-    return isinstance(code, CurrentStep) and not _is_ended_step(code)
+def _is_running_step(borrower: object) -> bool:
+    return isinstance(borrower, CurrentStep) and not _is_ended_step(borrower)
 
 
 @contextmanager
 def _overridden(stream: TextIO, name: str, method: Callable[..., Any]) -> Iterator[None]:
     """Override a method of one stream object, and restore what it had before."""
     attributes = vars(stream)
-    before = attributes.get(name)
+    previous_override = attributes.get(name)
     attributes[name] = method
     try:
         yield
     finally:
         if attributes.get(name) is method:  # otherwise a library has wrapped ours, which must stay
             del attributes[name]
-            if before is not None:
-                attributes[name] = before
+            if previous_override is not None:
+                attributes[name] = previous_override

@@ -1,4 +1,9 @@
-"""Text that cannot harm a terminal or show a password, and `say`, which prints it for people."""
+"""Prints and formats text for a terminal, for both `osp` and scripts.
+
+Text from a run is untrusted: control characters in it could rewrite the screen, and its URLs may contain passwords.
+`clean` escapes invisible characters, and `for_terminal` also masks passwords. `say` applies `for_terminal` to all that
+it prints, but that keeps newlines, so `clean` any value that must stay within one line.
+"""
 
 from __future__ import annotations
 
@@ -16,14 +21,19 @@ from osprotocol._values.redaction import MASK
 
 _SHORT = 60
 _URL_PASSWORD = re.compile(r"""(://[^\s/:?#"<>]{0,200}:)(?!(?:PASSWORD|\*+)@)[^\s/?"<>]+(?=@)""")
-"""``PASSWORD`` is the placeholder in our own advice."""
+"""Matches ``://user:password`` before an ``@``. It skips asterisks and ``PASSWORD``, the placeholder in our own
+advice."""
 
 log_line: Callable[[str, int], None] | None = None
-"""Set while the log is JSON: writes a message with a level."""
+"""A hook that `cli/json_log.py` sets while the log is JSON. `say` then passes its text and level to it instead of
+printing."""
 
 
 class Exact(str):
-    """Output that keeps the passwords in its URLs: data for programs, and what a person is asked to approve."""
+    """A string whose URL passwords are not masked: data for programs, and what a person is asked to approve.
+
+    Concatenating or formatting it returns a plain `str`, so wrap the final text.
+    """
 
     __slots__ = ()
 
@@ -34,17 +44,17 @@ def for_terminal(text: str) -> str:
 
 
 def clean(text: object, *, lines: bool = False) -> str:
-    r"""Text of a run that cannot harm a terminal: invisible characters become ``\x1b``-like escapes.
+    r"""Return a text with its invisible characters replaced by escapes such as ``\x1b``, so it cannot harm a terminal.
 
     Args:
-        text: anything that has a text.
-        lines: True keeps line feeds and tabs, for text that stands alone.
+        text: the text, or any object to convert to text.
+        lines: whether to keep newlines and tabs, for text that is printed as a block of its own.
     """
     return escape_invisible(text, lines=lines)
 
 
 def short(text: object, characters: int = _SHORT) -> str:
-    """The first line of a text, cleaned and cut."""
+    """Return the first line of a text, made safe for a terminal and truncated to `characters` with an ellipsis."""
     line = for_terminal(clean(str(text).strip().split("\n", 1)[0]))
     return line if len(line) <= characters else line[: characters - 1] + "…"
 
@@ -53,32 +63,32 @@ def say(text: str, level: int = logging.INFO) -> None:
     """A line for people, on standard error: standard output belongs to data. Only a JSON log shows the level."""
     if log_line is not None:
         log_line(text, level)
-    elif sys.stderr is not None:  # closed: print(file=None) would write it among the data
+    elif sys.stderr is not None:  # If it is closed, print(file=None) would write to standard output.
         print(for_terminal(text), file=sys.stderr, flush=True)
 
 
 def is_terminal(stream: TextIO | None) -> bool:
-    """Whether a stream is open (Python has None for a closed one) and a terminal."""
+    """Return whether a stream is an open terminal. A standard stream is None if the process was started without it."""
     return stream is not None and not stream.closed and stream.isatty()
 
 
 def instant(moment: datetime) -> str:
-    """ISO 8601 in UTC with milliseconds."""
+    """Format a time as ISO 8601 in UTC, with milliseconds."""
     return to_iso(from_datetime(moment))
 
 
 def real_now() -> datetime:
-    """Return the time of this machine."""
+    """Return the current time by the system clock, regardless of any clock that an engine uses."""
     return to_datetime(SystemClock().now())
 
 
 def so_far(moment: datetime) -> timedelta:
-    """How long it is since then."""
+    """Return the time that has elapsed since `moment`; negative for a moment in the future."""
     return real_now() - moment
 
 
 def duration(length: timedelta) -> str:
-    """A length of time in its two largest units, such as ``420ms`` or ``3h 20m``."""
+    """Format a duration in its two largest units, such as ``420ms`` or ``3h 20m``."""
     if length <= timedelta():
         return "0s"
     parts = duration_parts(length.total_seconds() * 1_000)
