@@ -93,7 +93,7 @@ class Bar(Display):
 
     @contextmanager
     def opened(self) -> Iterator[None]:
-        """Animate the bar, also while a step blocks the event loop."""
+        """Animate the bar during the block. A thread does that, so it continues while a step blocks the loop."""
         closed = threading.Event()
         thread = threading.Thread(target=self._animate, args=(closed,), name="osprotocol-bar", daemon=True)
         debugger.keep_running(thread)
@@ -141,7 +141,7 @@ class Bar(Display):
                 self._draw()
 
     def log(self, line: LogLine) -> None:
-        """Write the log line above the bar. If many items fail in the same place, only the first has its traceback."""
+        """Print a log line above the bar. Of many failures at the same place, only the first has its traceback."""
         if isinstance(traceback := line.fields.get("traceback"), str):
             failure_site = line.step, tuple(_FRAME.findall(traceback))
             if failure_site in self._shown_tracebacks:

@@ -76,7 +76,7 @@ class Hints:
         return f"run {request.run_id} is waiting for {request.kind} {question!r}; answer with: {answer}"
 
     def answer(self, request: Request, *, gap: str = "  ") -> str:
-        """Return the command that answers a request, and after the `gap` its alternatives."""
+        """Return the command that answers a request. Any alternatives follow after the separator `gap`."""
         arguments, alternatives = _answers_to(request)
         return self.command(arguments) + (f"{gap}({alternatives})" if alternatives else "")
 
@@ -119,12 +119,12 @@ class Hints:
         return f"run {run.id} has failed; after a repair, {self._retry(run, saga_clause)}"
 
     def _retry(self, run: RunSnapshot, saga_clause: str = "") -> str:
-        """Return how to retry a failed or cancelled run, and below it what that repeats."""
+        """Return the command that retries a failed or cancelled run, and a line on what the retry repeats."""
         command = self.command(f"retry {run.id} --run {system.quote(self.target)}")
         return f"retry it with: {command}\n  ({saga_clause or _prices.RETRY})"
 
     def ended_earlier(self, run: RunSnapshot) -> str:
-        """Return, in lines, that the run of a key had already ended, when, and how to retry or start afresh."""
+        """Return a hint that an idempotency key matched an ended run, with how to retry or start afresh."""
         assert run.ended_at is not None, "only for a run that `had_ended`"
         when = f"{duration(so_far(run.ended_at))} ago, at {instant(run.ended_at)}"
         lines = [

@@ -182,7 +182,7 @@ def _hints_for(client: Client, workflow: Workflow[..., Any]) -> Hints:
 
 
 def _target_of(workflow: Workflow[..., Any]) -> str:
-    """Return the target by which `osp` imports a workflow; a placeholder if it is defined in no file."""
+    """Return the target by which `osp` imports a workflow, like ``flow.py:publish``; "TARGET" if it has no file."""
     name = workflow.function.__module__
     module = sys.modules.get(name)
     if spec := getattr(module, "__spec__", None):

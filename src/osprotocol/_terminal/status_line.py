@@ -91,6 +91,7 @@ class StatusLine:
                 self._has_open_line = False
 
     def _pass_on(self, stream: TextIO, write: Callable[[str], int], text: str) -> int:
+        """Wrap ``stream.write``: erase the line, write the text, and redraw if the text ends with a newline."""
         is_forked = os.getpid() != self._pid  # A fork may have copied the lock while another thread held it.
         if is_forked or not text or not isinstance(text, str):
             return write(text)
@@ -107,7 +108,7 @@ class StatusLine:
         return count
 
     def _lend(self, fileno: Callable[[], int]) -> int:
-        """Make way for code that takes the descriptor, such as `input`: what it writes cannot be observed."""
+        """Wrap ``stream.fileno``: hide the line, and record the calling code as a borrower of the terminal."""
         if os.getpid() == self._pid and not debugger.is_caller():
             with self._lock:
                 self._erase()

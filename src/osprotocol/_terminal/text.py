@@ -39,7 +39,7 @@ class Exact(str):
 
 
 def for_terminal(text: str) -> str:
-    """What is printed of a text: `clean` lines, without the passwords in URLs unless it is `Exact`."""
+    """Escape a text's invisible characters, and mask the passwords in its URLs unless the text is `Exact`."""
     return clean(text if isinstance(text, Exact) else _URL_PASSWORD.sub(rf"\1{MASK}", text), lines=True)
 
 
@@ -60,7 +60,7 @@ def short(text: object, characters: int = _SHORT) -> str:
 
 
 def say(text: str, level: int = logging.INFO) -> None:
-    """A line for people, on standard error: standard output belongs to data. Only a JSON log shows the level."""
+    """Print a message to standard error, since standard output is for data. Only a JSON log shows `level`."""
     if log_line is not None:
         log_line(text, level)
     elif sys.stderr is not None:  # If it is closed, print(file=None) would write to standard output.

@@ -109,7 +109,7 @@ class HealthServer:
         self._timer = self._loop.call_later(_BEAT_S, self._beat)
 
     def liveness_problem(self) -> str | None:
-        """Return why the process should be restarted. That never depends on the database, or on having work."""
+        """Return why the process should be restarted, or None. An idle worker or a database outage is no reason."""
         blocked_s = monotonic_s() - self._turned_at
         if self._engine is not None and blocked_s > self._stalled_s:
             return f"the event loop has been blocked for {blocked_s:.0f} s"

@@ -88,6 +88,11 @@ class Interrupts:
             say(f"stopping; running steps have {grace_text} to finish, press Ctrl-C again to stop immediately")
 
     def _on_signal(self, signal_number: int, frame: FrameType | None) -> None:
+        """Handle a stop signal, in one of the three ways that the module docstring lists.
+
+        Python calls a signal handler between any two bytecodes of the main thread, so the events are set through the
+        loop.
+        """
         if signal_number == signal.SIGINT and self._may_trail_sigterm:
             self._may_trail_sigterm = False
         elif self.received is not None and signal_number == signal.SIGINT:

@@ -40,7 +40,7 @@ ones."""
 
 
 def to_line(record: logging.LogRecord) -> str:
-    """Return a record as JSON without secrets. What `extra` has added becomes fields."""
+    """Return a record as one line of JSON, with secrets redacted. The record's ``extra`` values become fields."""
     message, attributes = _message_of(record), dict(vars(record))
     # structlog passes a dict as the message, with the text under "event".
     if type(record.msg) is dict and not record.args and "event" in record.msg:

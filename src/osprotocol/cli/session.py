@@ -76,7 +76,7 @@ class Session:
 
     @property
     def is_remote(self) -> bool:
-        """Whether the address is a server's: its workers execute the runs, and this process only asks."""
+        """Whether the address is a server's. Its workers then execute the runs, and this process is a client."""
         return is_server(self.address or "")
 
     @property
@@ -134,11 +134,14 @@ class Session:
     async def services(
         self, *, create: bool = False, alternative: str | None = "the server's settings page"
     ) -> AsyncIterator[Services]:
-        """Open the services of the database for one command.
+        """Open the database's services, such as accounts and webhooks, for one command.
 
         Args:
             create: as in `connect`.
-            alternative: what the error suggests besides ``--db``, if the address is a server's.
+            alternative: what the error for a server's address suggests besides ``--db``; None for nothing else.
+
+        Raises:
+            CommandError: the address is a server's, and not a database.
         """
         if self.is_remote:
             advice = "use --db on the server's machine" + ("" if alternative is None else f", or {alternative}")
@@ -169,7 +172,7 @@ class Session:
 
 
 def _is_ordinary_file(path: str) -> bool:
-    """Return whether another process can read the same file there, unlike a pipe or a descriptor of this one."""
+    """Return whether another process can read the same file, unlike a pipe or a descriptor of this process."""
     return os.path.isfile(path) and not path.startswith(("/dev/fd/", "/dev/stdin", "/proc/self/"))
 
 

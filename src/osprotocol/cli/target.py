@@ -144,7 +144,7 @@ def _split(target: str) -> tuple[str, str | None]:
 
 
 def _workflows_of(module: ModuleType) -> list[Workflow[..., Any]]:
-    """Return the workflows that a target without a name stands for: those in its module, else in its imports."""
+    """Return the workflows that a location alone means: those in the module, or else those of its imports."""
     return _own(module) or imported_workflows(module)
 
 
@@ -213,6 +213,7 @@ def _missing(location: str) -> str:
 
 
 def _broken(location: str, error: BaseException) -> CommandError:
+    """Return the error for a module whose import raised, with the failing line and advice for common causes."""
     frames = traceback.extract_tb(error.__traceback__)
     last_frame = frames[-1] if frames else None
     line_suffix = (
@@ -242,7 +243,7 @@ def _import_module(name: str) -> ModuleType:
 
 
 def _relative_levels(path: Path) -> int:
-    """How many packages up the relative imports of a file reach; 0 if it can be imported without a package."""
+    """Return the most leading dots in a file's top-level relative imports; 0 if it has no such imports."""
     body = ast.parse(path.read_bytes(), str(path)).body
     return max((node.level for node in body if isinstance(node, ast.ImportFrom)), default=0)
 

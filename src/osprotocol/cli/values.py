@@ -53,7 +53,7 @@ def duration(text: str, option: str) -> timedelta:
 
 
 def is_duration(text: str) -> bool:
-    """Whether a text is a duration such as ``2h``, where a date is possible too: ``20270105`` is none."""
+    """Return whether a text is a duration such as ``2h``. Digits that form a date, like ``20270105``, are not."""
     return read_duration(text, is_bare_allowed=True) is not None and compact_date(text) is None
 
 
@@ -63,7 +63,7 @@ def is_bare_number(text: str) -> bool:
 
 
 def moment(text: str, option: str, zone: tzinfo = UTC) -> datetime:
-    """A date or instant (in this time zone unless it says otherwise), or a duration before now."""
+    """Parse a time in the past: a duration before now, or a date or time, by default in `zone`."""
     if is_duration(text):
         return to_datetime(SystemClock().now()) - duration(text, option)
     parsed = _instant(text, option)
@@ -118,7 +118,7 @@ def _instant(text: str, option: str) -> datetime:
 
 
 def retry(text: str) -> Retry:
-    """``3``, ``3:1s`` or ``3:1s:exponential``: retries, delay, backoff."""
+    """Parse ``--retry RETRIES[:DELAY[:BACKOFF]]``, as in ``3``, ``3:1s`` or ``3:1s:exponential``."""
     attempts, _, rest = text.partition(":")
     delay, _, backoff = rest.partition(":")
     backoff = backoff.lower()
@@ -311,7 +311,7 @@ def _free_fields(schema: dict[str, Any], main_name: str | None) -> dict[str, Any
 
 
 def wanted(schema: dict[str, Any]) -> str:
-    """What a workflow takes, as pairs; those in brackets may be left out."""
+    """Return the usage text for a workflow's arguments, with optional ones in brackets: ``city=... [days=...]``."""
     names, required, main_name = [*schema["properties"]], [*schema.get("required", ())], only_name(schema)
     if fields := _free_fields(schema, main_name):
         names = [*fields, *(name for name in names if name != main_name)]
@@ -320,7 +320,11 @@ def wanted(schema: dict[str, Any]) -> str:
 
 
 def _value_of(word: str, main_name: str | None, schema: dict[str, Any], subject: str) -> dict[str, Any]:
-    """The arguments that one word gives."""
+    """Return the arguments from a word that is not a pair: a JSON object, or the main parameter's value.
+
+    The word may be ``@FILE`` or ``-``. The name of an existing ``.json`` file works without the ``@``, unless the main
+    parameter takes a string.
+    """
     main_schema = {} if main_name is None else schema["properties"][main_name]
     wants_text = main_name is not None and is_text(main_schema, schema)
     if is_json_file(word) and not wants_text and not word.startswith("@") and os.path.isfile(word):

@@ -217,6 +217,7 @@ class Follower:
 
     @property
     def _continue_hint(self) -> str:
+        """The end of a sentence on how to continue the run, such as ``continues with: osp worker ...``."""
         run = self.execution.snapshot
         # Without an idempotency key, a repeated command finds only interrupted runs. A run that another worker executes
         # is not interrupted when this process exits.

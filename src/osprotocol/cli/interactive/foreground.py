@@ -124,6 +124,7 @@ class Foreground:
         execution: Execution[Any],
         follower_class: type[Follower] = Follower,
     ) -> Follower:
+        """Create the follower of a run. The follower shows the run's log, so the background log skips that run."""
         background_log.follow(execution.id)
         session = self.session
         hints = Hints(session.command_prefix, self.target, session.is_remote)

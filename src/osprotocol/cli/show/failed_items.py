@@ -62,7 +62,7 @@ def _with_each_reason(items: Sequence[_FailedItem]) -> list[_FailedItem]:
 
 
 def _failed_items(run: RunSnapshot, steps: Sequence[StepRecord]) -> list[_FailedItem]:
-    """Return each failed item. Those that the run's error names come first."""
+    """Return all failed items in the order of their steps, but with those that the run's error names first."""
     labels_in_run_error = items_in(run.error.details) if run.error is not None else []
     calls_by_name = Counter(step.name for step in steps)
     labeled_steps = [(_item_of(step, is_repeated=calls_by_name[step.name] > 1), step) for step in steps if step.error]

@@ -63,7 +63,7 @@ def status_of(step: StepRecord, run: Outline | None) -> str:
 
 
 def _summed_up(rows: Sequence[_Row]) -> list[_Row]:
-    """Merge the rows of many similar steps. Unless they have completed, the first ones keep their rows."""
+    """Merge each large group of similar steps into one row. The first few keep their rows unless they completed."""
     rows_by_group: dict[tuple[str, str, str], list[_Row]] = {}
     for row in rows:
         [step] = row.steps
