@@ -1,4 +1,9 @@
-"""The config of a task, and the graphs that it calls. LangGraph has no public names or hooks for these."""
+"""Reads and overrides the config of a LangGraph task, and intercepts the graphs that a task calls.
+
+A *task* is LangGraph's term for one execution of a node or of a ``@task`` function. LangGraph keeps a task's internals
+under private keys of ``config["configurable"]``, and has no hook for a call of a graph. This module names those keys,
+checks that the installed version has them, and patches the methods of `Pregel`, the class of all compiled graphs.
+"""
 
 from __future__ import annotations
 
@@ -16,15 +21,16 @@ from osprotocol.agents._hosted import setting
 from osprotocol.agents._internals import require_internal
 
 CALL, SEND = "__pregel_call", "__pregel_send"
-"""The functions that schedule a task and write to the state."""
+"""The keys of LangGraph's functions that schedule a ``@task`` and that write to the graph's state, in that order."""
 SCRATCHPAD = "__pregel_scratchpad"
+"""The key of a task's scratchpad, which holds the answers to its interrupts and counts interrupts and subgraphs."""
 _METADATA = "langgraph_step", "langgraph_node", "langgraph_path", "langgraph_checkpoint_ns"
 _around: ContextVar[Callable[..., Any] | None] = ContextVar("osprotocol_langgraph_around", default=None)
 _notice: ContextVar[Callable[[Pregel], None] | None] = ContextVar("osprotocol_langgraph_notice", default=None)
 
 
 def options_of(config: RunnableConfig) -> dict[str, Any]:
-    """The ``configurable`` of a task, after a check that its config has what we use."""
+    """Return a task's ``configurable`` dict, after checking that LangGraph has the internals that the adapter uses."""
     options: dict[str, Any] = config["configurable"]
     for key in (CALL, SEND, SCRATCHPAD, *_METADATA):
         require_internal(key in options or key in config["metadata"], "langgraph", f"{key} in the config of a task")
@@ -34,37 +40,50 @@ def options_of(config: RunnableConfig) -> dict[str, Any]:
 
 
 def own_options(config: RunnableConfig) -> dict[str, Any]:
-    """What the user has put into ``configurable``."""
-    return {key: one for key, one in config["configurable"].items() if not key.startswith(("__", "checkpoint_"))}
+    """Return the entries that the user has put into ``configurable``, without those that LangGraph adds."""
+    return {key: value for key, value in config["configurable"].items() if not key.startswith(("__", "checkpoint_"))}
 
 
 def own_writes(writes: Sequence[tuple[str, Any]]) -> list[tuple[str, Any]]:
-    """The writes to the state. LangGraph's own channels, such as the answers to interrupts, belong to one pass."""
+    """Return those of a task's ``(channel, value)`` writes that change the user's state.
+
+    LangGraph's internal channels, such as that of the answers to interrupts, begin with two underscores. Their values
+    are valid in one pass only, so they must not be recorded.
+    """
     return [write for write in writes if not write[0].startswith("__")]
 
 
 @contextmanager
 def using(config: RunnableConfig, changes: dict[str, Any]) -> Iterator[RunnableConfig]:
-    """Another config for the code in the block."""
-    own: RunnableConfig = {**config, "configurable": {**config["configurable"], **changes}}
-    with setting(var_child_runnable_config, own):
-        yield own
+    """Yield a copy of a config with `changes` merged into ``configurable``, and make it current in the block.
+
+    Functions such as ``interrupt()`` and ``get_runtime()`` read the current config from a context variable of
+    LangChain.
+    """
+    changed_config: RunnableConfig = {**config, "configurable": {**config["configurable"], **changes}}
+    with setting(var_child_runnable_config, changed_config):
+        yield changed_config
 
 
-def intercepting(around: Callable[..., Any]) -> AbstractContextManager[None]:
-    """In the block, calls of graphs go to a function, with the method's name, the method and its arguments."""
+def intercepting(interceptor: Callable[..., Any]) -> AbstractContextManager[None]:
+    """Replace each call of a graph in the block with ``interceptor(method_name, method, graph, *args, **options)``.
+
+    `method` is the unpatched, unbound ``astream``, ``invoke`` or ``stream``. An ``ainvoke`` arrives as ``astream``,
+    which it calls. In nested blocks, only the innermost interceptor applies.
+    """
     _intercept_calls()
-    return setting(_around, around)
+    return setting(_around, interceptor)
 
 
-def observing(notice: Callable[[Pregel], None]) -> AbstractContextManager[None]:
-    """In the block, a function sees each graph that is called, before it begins."""
+def observing(observer: Callable[[Pregel], None]) -> AbstractContextManager[None]:
+    """Pass each graph that is called in the block to `observer` first. The observer may raise to prevent the call."""
     _intercept_calls()
-    return setting(_notice, notice)
+    return setting(_notice, observer)
 
 
 @cache
 def _intercept_calls() -> None:
+    """Patch the methods of `Pregel`, once per process. Outside the blocks above, they behave as before."""
     for name in ("astream", "invoke", "stream"):
         _intercept(name)
 
@@ -72,8 +91,13 @@ def _intercept_calls() -> None:
 def _intercept(name: str) -> None:
     @wraps(method := getattr(Pregel, name))
     def call(*args: Any, **options: Any) -> Any:
-        if (notice := _notice.get()) is not None:
-            notice(args[0])
-        return method(*args, **options) if (around := _around.get()) is None else around(name, method, *args, **options)
+        if (observer := _notice.get()) is not None:
+            # The first argument is the graph itself.
+            observer(args[0])
+        return (
+            method(*args, **options)
+            if (interceptor := _around.get()) is None
+            else interceptor(name, method, *args, **options)
+        )
 
     setattr(Pregel, name, call)

@@ -1,4 +1,9 @@
-"""How `run_graph` finds the options of `Durable` in the graph of an agent."""
+"""Lets `run_graph` find the options of the `Durable` middleware in an agent's compiled graph.
+
+LangChain compiles an agent to a graph with the nodes ``model`` and ``tools``. Middleware can add keys to that graph's
+state, and each key becomes a *channel* of the graph. So `Durable` (`agents/langchain.py`) adds the key `AGENT_KEY`,
+whose channel carries its options. `nodes.py` and `handover.py` read them from there.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +21,15 @@ AGENT_KEY = "_osprotocol_agent"
 
 
 class DurableAgent(NamedTuple):
-    """The options of an agent's `Durable`. `guard` copies its `ToolNode` for one call in hosted code."""
+    """The options of an agent's `Durable` middleware.
+
+    Attributes:
+        policy: decides which tool calls are allowed, are denied or need an approval.
+        model: the step options for calls of the model.
+        tools: the step options for tool calls, by tool name.
+        agents: the names of the tools that run a subagent.
+        guard: returns a copy of the agent's `ToolNode` that runs one call in hosted code, outside any step.
+    """
 
     policy: Policy
     model: StepSettings
@@ -25,35 +38,39 @@ class DurableAgent(NamedTuple):
     guard: Callable[[ToolNode], ToolNode]
 
     def always_asks(self, tool: str) -> bool:
-        """Whether that is known beforehand. A function is consulted only after the other middleware."""
+        """Return whether the policy requires an approval for every call of a tool, whatever its arguments.
+
+        This is False for a policy that is a function, which is consulted only after the other middleware has run.
+        """
         return not callable(self.policy) and isinstance(rule_for(self.policy, tool, {}), Ask)
 
     def may_ask(self, tool: str) -> bool:
-        """Whether a call of a tool may need an approval, for itself or for its subagent."""
+        """Return whether a call of a tool may need an approval, either for itself or for a call by its subagent."""
         return callable(self.policy) or self.always_asks(tool) or tool in self.agents
 
 
 class AgentChannel(UntrackedValue[Any]):
-    """A key of the state that never has a value. Adding one is all that middleware can do to be found in its graph."""
+    """A channel that never has a value, and only exists to carry `agent` into the compiled graph."""
 
     agent: DurableAgent
 
 
 def agent_of(graph: Pregel) -> DurableAgent | None:
-    """Return the options of a graph's `Durable`, if it has one."""
+    """Return the options of a graph's `Durable` middleware, or None if the graph has none."""
     channel = graph.channels.get(AGENT_KEY)
     return channel.agent if isinstance(channel, AgentChannel) else None
 
 
 def tool_node_of(graph: Pregel) -> ToolNode | None:
-    """Return the node that runs an agent's tools, unless it has been wrapped."""
+    """Return the node that runs an agent's tools, or None if there is none or it is wrapped in another runnable."""
     node = graph.nodes.get("tools")
     return node.bound if node is not None and isinstance(node.bound, ToolNode) else None
 
 
 def may_ask_people(graph: Pregel) -> bool:
-    """Whether a graph is an agent whose policy may ask, or has such an agent among its nodes."""
+    """Return whether a graph is an agent whose policy may ask for an approval, or has such an agent as a subgraph."""
     agent, tools = agent_of(graph), tool_node_of(graph)
     if agent is None:
+        # `bound` is the runnable that a node executes.
         return any(may_ask_people(node.bound) for node in graph.nodes.values() if isinstance(node.bound, Pregel))
     return tools is not None and any(map(agent.may_ask, tools.tools_by_name))

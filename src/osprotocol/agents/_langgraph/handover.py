@@ -1,10 +1,12 @@
-"""The tool calls of an agent with `Durable` in `run_graph`.
+"""Runs the tool calls of an agent that has the `Durable` middleware and is executed by `run_graph`.
 
-Its nodes are steps like any other, but a step cannot wait for people. So the step of a tool call that needs them ends
-before the tool runs, and the call is handed over to `Durable`, which treats it as it does in `ctx.host`. The handover
-is the step's outcome, so a replay takes the same path whatever the policy is by then.
+In `run_graph`, each node is a step, and a step cannot wait for an approval. So when a tool call needs one, its step
+ends before the tool runs, and the call is *handed over*: the node runs again in hosted code, where `Durable`
+(`agents/langchain.py`) asks people and makes a step of each try. The handover is recorded as the step's result, so a
+replay takes the same path even if the policy has changed.
 
-A call with a limit is handed over too, so that each of its tries is a step, whatever middleware repeats it.
+A call with a limit is handed over too, so that each try waits for the limit even if middleware repeats the call.
+`nodes.py` installs `AgentTools.invoke` as the agent's ``tools`` node.
 """
 
 from __future__ import annotations
@@ -43,17 +45,19 @@ from osprotocol.errors import WorkflowDefinitionError
 from osprotocol.protocol.approval import ApprovalConfig
 
 _HANDOVER = "$handover"
+"""The only key in the result of a step that has handed its call over. It is stored in journals."""
 
 
 class Handover(NamedTuple):
-    """A call that `Durable` handles, with what `run_graph` asks of it.
+    """A tool call that was handed over to `Durable`, with the options of `run_graph` that still apply to it.
 
     Attributes:
-        node: runs it.
-        rules: the approvers and the timeout of the graph's requests.
-        at_most_once: its node is named in that option.
-        key: that of the step which has handed it over.
-        question: what a policy function has said there. Asked again, it must not simply allow the call.
+        node: the copy of the agent's `ToolNode` that runs the call in hosted code.
+        rules: the approvers and the timeout that were passed to `run_graph`.
+        at_most_once: whether the ``at_most_once`` option of `run_graph` names the node.
+        key: the idempotency key of the step that handed the call over. The tool keeps that key.
+        question: the rule with which the policy asked for an approval inside that step; None if the call was handed
+            over for another reason. It still applies if the policy allows the call when it is consulted again.
     """
 
     node: ToolNode
@@ -75,7 +79,14 @@ class Handover(NamedTuple):
 
 @dataclass
 class _Task:
-    """One call in one pass, across its interrupts. `is_from_release`: a release up to 0.4.0 has begun its step."""
+    """The state of one tool call in one pass. It is kept while LangGraph repeats the node after interrupts.
+
+    Attributes:
+        tool: the name of the tool.
+        is_from_release: whether a release up to 0.4.0, which had no handovers, began the call's step.
+        question: the rule that was passed to `hand_over` in this pass, if any.
+        handover: None until the call has been handed over.
+    """
 
     tool: str
     is_from_release: bool
@@ -84,36 +95,44 @@ class _Task:
 
 
 class _Tasks(dict[str, _Task]):
-    """By their namespaces."""
+    """The states of a pass's tool calls, by the checkpoint namespace of the LangGraph task that makes each call."""
 
 
 class _NeedsPeople(BaseException):
-    """Ends a step. Middleware would make a message of an `Exception`."""
+    """Ends a step so that its call is handed over. Middleware would turn an `Exception` into a tool message."""
 
 
 handover: ContextVar[Handover | None] = ContextVar("osprotocol_langgraph_handover", default=None)
+"""The handover of the call that is running in hosted code, for `Durable` to read; None for other calls."""
 _task_in_step: ContextVar[_Task | None] = ContextVar("osprotocol_langgraph_task_in_step", default=None)
+"""The call that is being tried inside its node's step, and can still be handed over."""
 
 
 def hand_over(question: Ask) -> None:
-    """End the step of the call that runs here, so that people can be asked. Return if there is none."""
+    """End the current tool call's step by raising, so that people can be asked. `Durable` calls this in a step.
+
+    Return without effect if the call cannot be handed over, in which case `Durable` raises an error.
+    """
     task = _task_in_step.get()
-    if task is not None and not caller():  # or else this is a call of an agent in its tool
+    # If there is a `caller()`, the tool has already begun, and the question comes from an agent inside it.
+    if task is not None and not caller():
         task.question = question
         raise _NeedsPeople
 
 
 @dataclass
 class AgentTools:
-    """The node that runs the tools of an agent with `Durable`. Each call is a task of its own.
+    """Replaces the ``tools`` node of an agent with `Durable`. LangChain invokes that node once per tool call.
 
     Attributes:
-        run: that it is a part of.
-        name: of its steps.
-        agent: its options.
-        node: the user's.
-        as_step: runs a function as the node's step.
-        with_subagents: given a tool's name, lets the graphs that it calls run as their copies.
+        run: the current call of `run_graph`.
+        name: the name of the node's steps.
+        agent: the options of the agent's `Durable`.
+        node: the user's `ToolNode`.
+        as_step: takes a function, the node's input, its config and optional step options. It runs ``function(input,
+            config)`` as the node's step, or replays that step.
+        with_subagents: takes a tool's name, and returns a context in which the nodes of the graphs that the tool calls
+            become steps.
     """
 
     run: GraphRun
@@ -123,44 +142,53 @@ class AgentTools:
     as_step: Callable[..., Awaitable[Any]]
     with_subagents: Callable[[str], AbstractContextManager[None]]
 
-    async def invoke(self, given: Any, config: RunnableConfig) -> Any:
+    async def invoke(self, node_input: Any, config: RunnableConfig) -> Any:
         """Run one call."""
-        if (call := _call_in(given)) is None:
-            return await self.as_step(self._call_tools, given, config)
+        if (call := _call_in(node_input)) is None:
+            return await self.as_step(self._call_tools, node_input, config)
         task = self._task_of(call["name"], config)
         if task.handover is None:
             settings = settings_of(self.agent.tools, task.tool, function_of(self.node.tools_by_name.get(task.tool)))
+            # The node's step does not wait for the limit. After the handover, the step of each try does.
             has_limit = settings.pop("limit", None) is not None
             try_in_step = partial(self._try_in_step, task, has_limit=has_limit)
-            update = await self.as_step(try_in_step, given, config, settings)
+            update = await self.as_step(try_in_step, node_input, config, settings)
             if not (isinstance(update, dict) and _HANDOVER in update):
                 return _as_result(update, call) if settings.get("at_most_once") else update
             task.handover = self._handover(task, **update[_HANDOVER])
-        return await self._outside_step(task.tool, task.handover, given, config)
+        return await self._outside_step(task.tool, task.handover, node_input, config)
 
     def _task_of(self, tool: str, config: RunnableConfig) -> _Task:
+        """Return the state of the call that a config belongs to, creating it on the node's first execution."""
         recorded = record_of(self.name, place_of(config))
         task = _Task(tool, is_from_release=recorded is not None and recorded.format < STOPPED_WORK)
         return this_run().local(_Tasks).setdefault(config["configurable"]["checkpoint_ns"], task)
 
-    async def _call_tools(self, given: Any, config: RunnableConfig) -> Any:
-        return await node_tools.get().invoke(self.node, given, config)
+    async def _call_tools(self, node_input: Any, config: RunnableConfig) -> Any:
+        return await node_tools.get().invoke(self.node, node_input, config)
 
-    async def _try_in_step(self, task: _Task, given: Any, config: RunnableConfig, *, has_limit: bool) -> Any:
+    async def _try_in_step(self, task: _Task, node_input: Any, config: RunnableConfig, *, has_limit: bool) -> Any:
+        """Run the call as the body of its step. Return the node's update, or a `_HANDOVER` result if it must leave."""
         visit = node_tools.get().calls.visit
         if not (has_limit or self.agent.always_asks(task.tool)):
-            notice = partial(self._begin_subagent, task, visit.record("subagent"))
-            with suppress(_NeedsPeople), setting(_task_in_step, task), self._observing(task.tool, notice):
-                return await self._call_tools(given, config)
+            on_subagent = partial(self._begin_subagent, task, visit.record("subagent"))
+            with suppress(_NeedsPeople), setting(_task_in_step, task), self._observing(task.tool, on_subagent):
+                return await self._call_tools(node_input, config)
+        # A worker of release 0.4.0 does not know handovers, and would execute the call again.
         this_run().require_format(STOPPED_WORK)
-        key = str(visit.key).removeprefix(key_prefix())  # a fork has other keys
+        key = str(visit.key).removeprefix(key_prefix())  # A fork of the run has another prefix.
         return {_HANDOVER: {"key": key, "has_question": task.question is not None}}
 
-    def _observing(self, tool: str, notice: Callable[[Pregel], None]) -> AbstractContextManager[None]:
-        return observing(notice) if tool in self.agent.agents else nullcontext()
+    def _observing(self, tool: str, observer: Callable[[Pregel], None]) -> AbstractContextManager[None]:
+        """Return a context that passes each called graph to `observer`, if the tool is declared to run a subagent."""
+        return observing(observer) if tool in self.agent.agents else nullcontext()
 
     def _begin_subagent(self, task: _Task, record: CallRecord, subagent: Pregel) -> None:
-        """Leave the step before a subagent that may ask. Once one has begun, its calls keep their keys only here."""
+        """Hand the call over if the subagent that is about to start may ask for an approval.
+
+        If an earlier execution has already started a subagent inside this step, the call stays in the step, because the
+        subagent's tool calls would get other idempotency keys outside. The stored `record` remembers that.
+        """
         has_begun = task.is_from_release or record.fields
         if not has_begun and may_ask_people(subagent):
             raise _NeedsPeople
@@ -169,7 +197,9 @@ class AgentTools:
         self._guard_subagent(subagent)
 
     def _guard_subagent(self, subagent: Pregel) -> None:
-        _bypass.set(_Bypass(self.agent, self.node) if agent_of(subagent) is None else None)  # in its tool's context
+        """Check the tool calls of a subagent against the outer agent's policy, unless it has its own `Durable`."""
+        # This runs in the context of the tool that calls the subagent, so the variable needs no reset.
+        _bypass.set(_Bypass(self.agent, self.node) if agent_of(subagent) is None else None)
 
     def _handover(self, task: _Task, *, key: str, has_question: bool) -> Handover:
         return Handover(
@@ -180,45 +210,52 @@ class AgentTools:
             question=(task.question or Ask()) if has_question else None,
         )
 
-    async def _outside_step(self, tool: str, handed: Handover, given: Any, config: RunnableConfig) -> Any:
-        place = place_of(config)
+    async def _outside_step(self, tool: str, call_handover: Handover, node_input: Any, config: RunnableConfig) -> Any:
+        """Run a call that was handed over in a `ctx.host` of its own, and return the node's update."""
+        location = place_of(config)
 
         async def call() -> Any:
             with (
-                setting(handover, handed),
-                setting(above, place),
-                Answers(config).matching() as own,
+                setting(handover, call_handover),
+                setting(above, location),
+                Answers(config).matching() as task_config,
                 self.with_subagents(tool) if tool in self.agent.agents else nullcontext(),
                 self._observing(tool, self._guard_subagent),
             ):
-                return await handed.node.ainvoke(given, own)
+                return await call_handover.node.ainvoke(node_input, task_config)
 
         try:
-            update = await current_context().host(call(), key=f"{self.name} {place}")
-        except GraphInterrupt as stop:
-            for raised in stop.args[0]:
-                self.run.places.setdefault(raised.id, place)  # a subagent's node has noted its own
+            update = await current_context().host(call(), key=f"{self.name} {location}")
+        except GraphInterrupt as interruption:
+            # `run_graph` sorts the interrupts by location, so that it asks in the same order in every pass.
+            for raised in interruption.args[0]:
+                self.run.places.setdefault(raised.id, location)  # A subagent's node may have set it already.
             raise
         except Exception:
-            if running := self.run.running_beside(self.name):  # the error would cut them off
+            # LangGraph cancels the other tool calls when one fails, so let them finish first.
+            if running := self.run.running_beside(self.name):
                 await asyncio.wait(running)
             raise
         if self.run.transcript.stream:
-            Sender(self.run.transcript).settle(update, (step_name(self.name), place))
+            Sender(self.run.transcript).settle(update, (step_name(self.name), location))
         return update
 
 
-def _call_in(given: Any) -> dict[str, Any] | None:
-    """Return the call of a task; None if a `Command` has sent it the whole state."""
-    match given:
-        case [{"type": "tool_call"} as call] | {"tool_call": call}:  # the latter in older releases of LangChain
+def _call_in(node_input: Any) -> dict[str, Any] | None:
+    """Return the tool call in a node's input, or None if a `Command` has sent the node the whole state instead."""
+    match node_input:
+        case [{"type": "tool_call"} as call] | {"tool_call": call}:  # Older releases of LangChain use the second form.
             return dict(call)
         case _:
             return None
 
 
 def _as_result(update: Any, call: dict[str, Any]) -> Any:
-    """After a crash, a person may have said what the tool gave, instead of what its node did."""
+    """Return the result of an at-most-once step as an update of the state.
+
+    After a crash in such a step, a person may supply its result. If that is only the tool's output, and not an update,
+    it is wrapped in a tool message.
+    """
     is_update = isinstance(update, dict) and "messages" in update
     has_commands = isinstance(update, list) and any(isinstance(part, Command) for part in update)
     if is_update or has_commands:
@@ -229,6 +266,8 @@ def _as_result(update: Any, call: dict[str, Any]) -> Any:
 class _Bypass(BaseCallbackHandler):
     """Stops a subagent without `Durable` from calling a tool of its agent that the policy restricts."""
 
+    # These flags tell LangChain to propagate the handler's errors, to call it without a thread pool, and to send it no
+    # events of chains or models.
     raise_error = run_inline = ignore_chain = ignore_llm = ignore_chat_model = True
 
     def __init__(self, agent: DurableAgent, node: ToolNode) -> None:
@@ -237,14 +276,16 @@ class _Bypass(BaseCallbackHandler):
     def on_tool_start(self, serialized: Any, input_str: str, **kwargs: Any) -> None:
         name = serialized["name"]
         if name in self._tools and not isinstance(rule_for(self._policy, name, kwargs.get("inputs") or {}), Allow):
-            this_run().fail(without_durable(name))  # middleware makes texts of errors
+            # Middleware would turn an ordinary error into a message for the model.
+            this_run().fail(without_durable(name))
 
 
 def without_durable(name: str) -> WorkflowDefinitionError:
-    """Return the error for a call by such a subagent."""
+    """Return the error for a restricted tool that was called by a subagent without `Durable`."""
     advice = "add Durable to the middleware of each subagent, also of 'general-purpose'"
     return WorkflowDefinitionError(name, f"was called by an agent without Durable; {advice}")
 
 
 _bypass: ContextVar[_Bypass | None] = ContextVar("osprotocol_langgraph_bypass", default=None)
+# LangChain adds the handler in this variable, if there is one, to the callbacks of everything that starts.
 register_configure_hook(_bypass, inheritable=False)

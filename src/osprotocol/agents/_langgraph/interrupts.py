@@ -1,4 +1,9 @@
-"""Asks people about the interrupts of an agent that has no checkpointer, and that its code could not resume."""
+"""Turns the interrupts of a LangGraph graph into requests to people, and their responses into resume values.
+
+A graph stops when a node calls ``interrupt(value)``, and continues when it is called again with an answer. `run_graph`
+uses this module for all interrupts. `_langchain/graphs.py` uses it for an agent without a checkpointer, which the
+user's code could not resume.
+"""
 
 from __future__ import annotations
 
@@ -23,68 +28,89 @@ from osprotocol.protocol.approval import ApprovalConfig
 async def answers_to(
     interrupts: list[tuple[str, Interrupt]], round: int, content: Any, rules: ApprovalConfig
 ) -> dict[str, Any]:
-    """What people answer, by the ids of the interrupts.
+    """Ask people about all interrupts at once, and return their answers by interrupt id, for ``Command(resume=...)``.
 
     Args:
-        interrupts: where the agent has stopped.
-        round: how often it has stopped.
-        content: tells its call from others at the same time.
+        interrupts: pairs of a location in the graph and an interrupt, in an order that is the same in every pass.
+        round: how many times this call of the graph has stopped, including this time.
+        content: data that distinguishes this call of the graph from concurrent ones, such as its input.
         rules: the approvers and the timeout of each request.
     """
     ctx, key = current_context(), f"interrupt {round}"
 
-    async def ask(one: Interrupt) -> Any:
-        with about([content, to_json(one.value, fallback=repr).decode()]):
-            return await ctx.host(_answer_to(ctx, rules, one), key=key)
+    async def ask(interrupt: Interrupt) -> Any:
+        # The id of an interrupt differs in each pass, so a replay recognizes the request by its question.
+        with about([content, to_json(interrupt.value, fallback=repr).decode()]):
+            return await ctx.host(_answer_to(ctx, rules, interrupt), key=key)
 
-    answers = await asyncio.gather(*(ask(one) for _, one in interrupts))
-    return {one.id: answer for (_, one), answer in zip(interrupts, answers, strict=True)}
+    answers = await asyncio.gather(*(ask(interrupt) for _, interrupt in interrupts))
+    return {interrupt.id: answer for (_, interrupt), answer in zip(interrupts, answers, strict=True)}
 
 
 async def _answer_to(ctx: Context, rules: ApprovalConfig, interrupt: Interrupt) -> Any:
+    """Ask people about one interrupt, and return the value that ``interrupt()`` is to return.
+
+    The interrupt's value decides how people are asked:
+
+    - The ``action_requests`` of LangChain's `HumanInTheLoopMiddleware` get one review for each tool call.
+    - A ``tool_approval`` gets a single review.
+    - Anything else is the prompt of a request for input, which uses the interrupt's response schema if it has one.
+    """
     value = interrupt.value
     if isinstance(value, dict) and value.keys() >= {"action_requests", "review_configs"}:
         reviews = enumerate(zip(value["action_requests"], value["review_configs"], strict=True))
-        asked = [
+        pending_reviews = [
             ctx.host(
                 _review(ctx, rules, action, review["allowed_decisions"], review.get("args_schema")), key=str(number)
             )
             for number, (action, review) in reviews
         ]
-        return {"decisions": await asyncio.gather(*asked)}
+        return {"decisions": await asyncio.gather(*pending_reviews)}
     if isinstance(value, dict) and value.get("type") == "tool_approval":
-        choices = to_json(interrupt.response_schema).decode()
+        # A decision is allowed if its name occurs as a string anywhere in the response schema. The None below means
+        # that no schema for edited arguments is known.
+        schema_text = to_json(interrupt.response_schema).decode()
         return await _review(
-            ctx, rules, value, [one for one in ("approve", "edit", "respond") if f'"{one}"' in choices], None
+            ctx,
+            rules,
+            value,
+            [choice for choice in ("approve", "edit", "respond") if f'"{choice}"' in schema_text],
+            None,
         )
     prompt = value if isinstance(value, str) and value.strip() else to_json(value, fallback=repr).decode()
     schema: Any = interrupt.response_schema or {}
-    form: Any = Annotated[JsonValue, WithJsonSchema(_inlined(schema, schema))] if schema else Any
-    return await _input(ctx, rules, _shortened(prompt), InterruptAnswer(TypeAdapter(form)))
+    answer_type: Any = Annotated[JsonValue, WithJsonSchema(_inlined(schema, schema))] if schema else Any
+    return await _input(ctx, rules, _shortened(prompt), InterruptAnswer(TypeAdapter(answer_type)))
 
 
-async def _input(ctx: Context, rules: ApprovalConfig, prompt: str, form: Any) -> Any:
+async def _input(ctx: Context, rules: ApprovalConfig, prompt: str, answer_type: Any) -> Any:
     timeout = None if rules.timeout_ms is None else timedelta(milliseconds=rules.timeout_ms)
-    return await ctx.wait_for_input(prompt, form, approvers=rules.approvers, timeout=timeout)
+    return await ctx.wait_for_input(prompt, answer_type, approvers=rules.approvers, timeout=timeout)
 
 
 def _inlined(part: Any, root: Any, seen: tuple[str, ...] = ()) -> Any:
-    """A JSON Schema without references, which pydantic does not pass on. One that leads back to itself allows all."""
+    """Return a part of the JSON Schema `root` with its references inlined, because pydantic does not pass them on.
+
+    `seen` holds the references that are being expanded. A recursive reference is dropped, so it allows any value.
+    """
     if isinstance(part, list):
-        return [_inlined(one, root, seen) for one in part]
+        return [_inlined(subschema, root, seen) for subschema in part]
     if not isinstance(part, dict):
         return part
-    rest = {
-        key: _inlined(one, root, seen)
-        for key, one in part.items()
-        if key != "$defs" and not (key == "$ref" and isinstance(one, str)) and not _is_discriminator(key, one)
+    own_keywords = {
+        key: _inlined(subschema, root, seen)
+        for key, subschema in part.items()
+        if key != "$defs"
+        and not (key == "$ref" and isinstance(subschema, str))
+        and not _is_discriminator(key, subschema)
     }
     reference = part.get("$ref")
     target = None if reference in seen else resolve_reference(reference, root)
-    return _inlined(target, root, (*seen, part["$ref"])) | rest if isinstance(target, dict) else rest
+    return _inlined(target, root, (*seen, part["$ref"])) | own_keywords if isinstance(target, dict) else own_keywords
 
 
 def _is_discriminator(key: str, value: Any) -> bool:
+    """Return whether an entry is the ``discriminator`` keyword, which refers to ``$defs``, and not a property."""
     return key == "discriminator" and isinstance(value, dict) and "propertyName" in value
 
 
@@ -96,13 +122,22 @@ def _shortened(prompt: str) -> str:
 async def _review(
     ctx: Context, rules: ApprovalConfig, action: dict[str, Any], allowed: Sequence[str], schema: Any
 ) -> dict[str, Any]:
-    """A decision for `HumanInTheLoopMiddleware`."""
+    """Ask people about one tool call, and return the decision in the form that `HumanInTheLoopMiddleware` expects.
+
+    Args:
+        ctx: the context of the workflow.
+        rules: the approvers and the timeout of the request.
+        action: the tool's ``name``, its ``args`` and an optional ``description``.
+        allowed: the permitted decisions, such as ``approve``, ``edit`` and ``respond``. To respond is to supply the
+            tool's result instead of running the tool.
+        schema: the JSON Schema for edited arguments; None allows any object.
+    """
     name, arguments = action["name"], action["args"]
     prompt = _shortened(action.get("description") or f"Allow {name}?")
     if "respond" in allowed and "approve" not in allowed and "edit" not in allowed:
         return {"type": "respond", "message": await _input(ctx, rules, prompt, str)}
-    edit = (schema or {"type": "object"}) if "edit" in allowed else None
-    decision = await consent(ctx, {name: Ask(rules, prompt)}, name, arguments, edit=edit)
+    edit_schema = (schema or {"type": "object"}) if "edit" in allowed else None
+    decision = await consent(ctx, {name: Ask(rules, prompt)}, name, arguments, edit=edit_schema)
     if not decision.allowed:
         return {"type": "reject", "message": decision.reason}
     if decision.arguments == arguments and "approve" in allowed:

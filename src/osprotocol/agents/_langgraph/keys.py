@@ -1,4 +1,13 @@
-"""Idempotency keys for code that LangGraph runs again from its start, and for the tools that a node calls."""
+"""Gives stable idempotency keys to code that LangGraph executes again, and to the tools that a node calls.
+
+After an ``interrupt()``, LangGraph executes a node again from its start. Each *execution* is a new step, which would
+normally have a new key, so an effect before the interrupt could happen twice. A `Visit` spans all executions and gives
+them the key of the first.
+
+One node may also call several tools, which must not share a key. `Calls` gives each call a *name* that is the same in
+every execution, and the call's key is ``<key of the visit>:<name>``. `steps.py` uses both classes for nodes, and
+`_langchain/tools.py` for tools.
+"""
 
 from __future__ import annotations
 
@@ -24,15 +33,24 @@ from osprotocol.agents._langgraph.skips import AnswerGuard
 from osprotocol.agents._langgraph.state import digest_of
 
 _JOIN_S = 60
-"""How long a question waits for the other tools of its node, one of which may never report its end."""
+"""How long an interrupt waits for the node's other tools. It is bounded since a tool may never report its end."""
 
 
 class Visit:
-    """The executions of a node or tool until it finishes. Each is a step, and all have the key of the first.
+    """All executions of a node or tool until it finishes. Each is a step, and all have the first one's key.
+
+    For each execution, call `prepare` before the step, `enter` inside it, and `load` with its result afterward. A step
+    that is interrupted includes `dump()` in its result. A replayed step skips `enter` and `dump`.
 
     Attributes:
-        key: None before the first execution.
-        is_old: release 0.2.0 may have executed it. There, each execution had its own key, which its tools shared.
+        executions: the number of executions so far, including the current one.
+        key: the idempotency key; None until the first execution has begun or was found in the journal.
+        is_old: whether release 0.2.0 may have executed the visit. There, each execution had its own key, which all its
+            tools shared.
+        guard: notices when an execution no longer asks a question that a person has answered.
+        _root: the prefix of all keys of this run.
+        _inherits: whether the current execution uses the key of an earlier one.
+        _record: the journal's record of the current execution, as long as that is replayed and not executed.
     """
 
     def __init__(self) -> None:
@@ -44,17 +62,24 @@ class Visit:
         self._record: PastOperation | None = None
 
     def prepare(self, name: str, call: object, content: Any = None, *, has_tools: bool = False) -> None:
-        """Call this before each `as_step`, with its arguments."""
+        """Begin an execution, and decide which key it will use.
+
+        `name`, `call` and `content` are those that `as_step` is about to get. Pass `has_tools` if the calls inside the
+        step will get keys of their own from `Calls`.
+        """
         self.executions += 1
-        self._record = found = record_of(name, call, content)
-        recorded = None if found is None else found.idempotency_key
-        is_changed = has_tools or self.executions > 1
-        if is_changed and not takes_new_path([name, call, self.executions], is_recorded=recorded is not None):
+        self._record = record = record_of(name, call, content)
+        recorded_key = None if record is None else record.idempotency_key
+        # Old releases only: if release 0.2.0 may have come this far, keep the keys that it used.
+        differs_from_old_release = has_tools or self.executions > 1
+        if differs_from_old_release and not takes_new_path(
+            [name, call, self.executions], is_recorded=recorded_key is not None
+        ):
             self.key, self.is_old = None, True
-        self.key, self._inherits = self.key or recorded, self.key is not None
+        self.key, self._inherits = self.key or recorded_key, self.key is not None
 
     def enter(self) -> AgentStep:
-        """Give the key to the step that runs here."""
+        """Make the running step use the visit's idempotency key, and return the step."""
         step = agent_step()
         self.key = key = str(self.key) if self._inherits else step.idempotency_key
 
@@ -66,24 +91,37 @@ class Visit:
         self._record = None
         return step
 
-    def record(self, place: str) -> CallRecord:
-        """The record of a call in it, whose `place` covers the tool and the arguments."""
-        return CallRecord.in_step(str(self.key).removeprefix(self._root), place, "", None)
+    def record(self, record_id: str) -> CallRecord:
+        """Return the stored record of a call in this visit. `record_id` must cover the tool and its arguments."""
+        return CallRecord.in_step(str(self.key).removeprefix(self._root), record_id, "", None)
 
     def dump(self) -> dict[str, Any]:
-        """The key for the record of an interrupt, which a retry may move. It omits the run: a fork has other keys."""
+        """Return the fields that an interrupted execution adds to its result.
+
+        They include the key, because a retry of the run may move the step to another position. The key is stored
+        without the run's prefix, which differs in a fork.
+        """
         return {"key": str(self.key).removeprefix(self._root), **self.guard.dump(is_interrupted=True)}
 
-    def load(self, record: dict[str, Any]) -> None:
-        """Take in the record of an execution, with its key if it has one."""
-        self.guard.load(record, self._record)
-        if key := record.get("key"):
+    def load(self, step_result: dict[str, Any]) -> None:
+        """Read the result of an execution, whether replayed or new, and adopt the key in it if there is one."""
+        self.guard.load(step_result, self._record)
+        if key := step_result.get("key"):
             self.key = whole_key(key, self._root)
 
 
 @dataclass
 class ModelCall:
-    """A call that a `ToolNode` was `asked` for, with its guard and all its tries. See `note` for `used`."""
+    """A tool call that a model has requested from a `ToolNode`, including its middleware and all its tries.
+
+    Attributes:
+        place: identifies the call within its visit, by its index in the node and a digest of tool and arguments.
+        asked: LangChain's tool call, a dict with ``name``, ``args`` and ``id``.
+        record: the stored record. `tools.py` writes the result there, and `Calls.claim` the names of the tries, under
+            ``keys``.
+        used: what `note` has collected, by kind.
+        is_finished: whether the call has a result.
+    """
 
     place: str
     asked: dict[str, Any]
@@ -93,10 +131,16 @@ class ModelCall:
 
 
 model_call: ContextVar[ModelCall | None] = ContextVar("osprotocol_langgraph_model_call", default=None)
+"""The requested tool call that is running in this context, if any. `tools.py` sets it."""
 
 
 def note(kind: str, value: Any) -> Any:
-    """Note what the `ModelCall` that runs here takes from its node or adds to it, and return that."""
+    """Add a value to `used` of the running `ModelCall`, if there is one, and return the value.
+
+    When a later execution skips the finished call, these values make up for what the call did to its node. The kinds,
+    which are stored, are ``answers`` (to interrupts), ``tasks`` and ``graphs`` (the numbers that it took), ``sent``
+    (writes to the state), ``writes`` (to a store) and ``effects`` (see `AnswerGuard`).
+    """
     if (call := model_call.get()) is not None:
         call.used.setdefault(kind, []).append(value)
     return value
@@ -104,7 +148,16 @@ def note(kind: str, value: Any) -> Any:
 
 @dataclass
 class _NodeCall:
-    """A call of a tool or task. Its `name` is the same in each execution of the node; the model's `id` may not be."""
+    """One actual invocation of a tool or ``@task`` inside a node.
+
+    Attributes:
+        name: a digest that is the same in each execution of the node.
+        outer: the invocation inside which this one runs; None if the node's own code made it.
+        id: the model's id for the call, if any. It may differ between executions.
+        task: the id of the LangGraph task that made the call; empty for the call of a ``@task``.
+        has_failed: whether the tool raised.
+        ended: completes when the tool has returned or raised.
+    """
 
     name: str
     outer: _NodeCall | None
@@ -118,26 +171,37 @@ _call: ContextVar[_NodeCall | None] = ContextVar("osprotocol_langchain_call", de
 
 
 def _running_call() -> _NodeCall | None:
+    """Return the innermost invocation that is still running in this context, or None."""
     call = _call.get()
-    while call is not None and call.ended.done():  # its end may be reported in another context
+    # `_call` is never reset, because LangChain may report the end of a tool in another context.
+    while call is not None and call.ended.done():
         call = call.outer
     return call
 
 
 def caller() -> str:
-    """The name of the call that runs here; empty in a node's own code."""
+    """Return the name of the tool or task call that is running in this context, or "" in a node's own code."""
     return "" if (call := _running_call()) is None else call.name
 
 
 class Calls(BaseCallbackHandler):
-    """Names the calls in one execution of a node: by tool, arguments, and number among equal calls.
+    """Names the calls in one execution of a node by their tool, their arguments and their number among equal calls.
+
+    Inside `keyed`, LangChain reports the start and end of every tool to this callback handler.
 
     Args:
-        visit: of the node.
-        task_by_name: calls of earlier executions, made in an inner graph. That graph does not repeat finished tasks,
-            so an equal call of another task must not take their name.
+        visit: the visit that the execution belongs to.
+        task_by_name: for each call that an earlier execution made in an inner graph, the id of its task. That graph
+            does not repeat finished tasks, so an equal call of another task must not take the same name. `keep` adds to
+            this dict.
+
+    Attributes:
+        by_place: the calls that models have requested from a `ToolNode`. `tools.py` adds them.
+        running: the tools that have started and not ended, by LangChain's run id.
     """
 
+    # These flags tell LangChain to propagate the handler's errors, to call it without a thread pool, and to send it no
+    # events of chains or models.
     raise_error = run_inline = ignore_chain = ignore_llm = ignore_chat_model = True
 
     def __init__(self, visit: Visit, task_by_name: dict[str, str]) -> None:
@@ -153,13 +217,13 @@ class Calls(BaseCallbackHandler):
 
     @contextmanager
     def keyed(self) -> Iterator[None]:
-        """In the block, each call has its own idempotency key."""
-        visit, step, readers = self.visit, self.visit.enter(), set[str]()
+        """Enter the visit in the running step, and give each call in the block its own idempotency key."""
+        visit, step, key_readers = self.visit, self.visit.enter(), set[str]()
 
         def find_key() -> str:
             self._note_effect()
-            readers.add(name := caller())
-            if visit.is_old and len(readers) > 1:
+            key_readers.add(name := caller())
+            if visit.is_old and len(key_readers) > 1:
                 text = f"the calls in {step.name!r} share one idempotency key, since release 0.2.0 began that node"
                 warn(f"{text}; check that each had its effect", in_steps=True)
             return f"{visit.key}:{name}" if name and not visit.is_old else str(visit.key)
@@ -169,20 +233,34 @@ class Calls(BaseCallbackHandler):
             yield
 
     def claim(self, tool: str, arguments: Any, id: str | None = None, task: str = "") -> _NodeCall:
-        """Name the next call. One that repeats a failed call has its name."""
+        """Assign a name to a call that is about to start, and return the call.
+
+        The name is a digest of the enclosing call, the tool, the arguments and the lowest free number. So two calls of
+        ``pay(7)`` get the numbers 0 and 1 in every execution. A retry reuses the name, and thus the key, of the call
+        that it repeats. `id` and `task` are as in `_NodeCall`.
+        """
         self._note_effect()
-        kind, owner = digest_of([caller(), tool, arguments]), None if caller() else model_call.get()
+        # `owner` is the requested call that this invocation directly belongs to, if any. If it is for the same tool,
+        # this invocation is one of its tries.
+        call_digest, owner = digest_of([caller(), tool, arguments]), None if caller() else model_call.get()
         is_try = owner is not None and owner.asked["name"] == tool
 
         def is_free(name: str) -> bool:
-            if any(name in one.record.fields.get("keys", ()) for one in self.by_place.values() if one is not owner):
+            # The name may belong to another requested call, even to a finished one that this execution skips.
+            if any(
+                name in other_call.record.fields.get("keys", ())
+                for other_call in self.by_place.values()
+                if other_call is not owner
+            ):
                 return False
-            if known := self._by_name.get(name):
-                return is_try or (known.has_failed and known.id == id)
+            # Within this execution, only a further try or the repetition of a failed call may reuse a name.
+            if earlier_call := self._by_name.get(name):
+                return is_try or (earlier_call.has_failed and earlier_call.id == id)
             return self._task_by_name.get(name, task) == task
 
         with self._lock:
-            name = next(filter(is_free, (digest_of_text(f"{kind} {number}") for number in count())))
+            name = next(filter(is_free, (digest_of_text(f"{call_digest} {number}") for number in count())))
+            # A record for a name that is new in this execution means that the tool finished in an earlier one.
             is_repeated = name not in self._by_name and self.visit.record(name).fields
             call = self._by_name[name] = _NodeCall(name, _running_call(), id, task)
             if owner is not None:
@@ -193,27 +271,40 @@ class Calls(BaseCallbackHandler):
         return call
 
     def number(self, kind: str, counter: Callable[[], int], skip: Callable[[], Any] = list) -> int:
-        """The next number for a task or a graph. One that a skipped call had would lead to its result."""
-        taken = {number for one in self.by_place.values() for number in one.used.get(kind, ())}
+        """Return the next number from `counter` for a task or subgraph, passing over numbers that calls have used.
+
+        Results of tasks and subgraphs are found by number, so reusing the number of a skipped call would return that
+        call's result. `kind` is ``tasks`` or ``graphs``. `skip` is called for each number that is passed over.
+        """
+        taken = {number for call in self.by_place.values() for number in call.used.get(kind, ())}
         while (number := counter()) in taken:
             skip()
         return int(note(kind, number))
 
     def enter(self, call: _NodeCall) -> None:
-        """Let a call run in this context."""
+        """Make a call the running call of this context."""
         _call.set(call)
 
     def keep(self, tasks: Collection[str]) -> None:
-        """Note the calls of these tasks for the next execution."""
+        """Reserve the names of the calls that these LangGraph tasks have made, for the node's next execution."""
         with self._lock:
-            self._task_by_name |= {name: one.task for name, one in self._by_name.items() if one.task in tasks}
+            self._task_by_name |= {name: call.task for name, call in self._by_name.items() if call.task in tasks}
 
     def finished(self) -> list[str]:
-        """The places of the calls that have a result, and an id of their own by which a stopped turn can find it."""
-        ids = [one.asked["id"] for one in self.by_place.values()]
-        return [place for place, one in self.by_place.items() if one.is_finished and ids.count(one.asked["id"]) == 1]
+        """Return the `ModelCall.place` of each finished call whose id is unique.
+
+        If the graph is cancelled, `stopping.py` matches results to calls by id, which would be ambiguous for the
+        others.
+        """
+        ids = [call.asked["id"] for call in self.by_place.values()]
+        return [
+            record_id
+            for record_id, call in self.by_place.items()
+            if call.is_finished and ids.count(call.asked["id"]) == 1
+        ]
 
     def on_tool_start(self, serialized: Any, input_str: str, *, run_id: UUID, **kwargs: Any) -> None:
+        # A checkpoint namespace ends in ``:<task id>``.
         task = kwargs["metadata"].get("langgraph_checkpoint_ns", "").rpartition(":")[2]
         arguments = input_str if kwargs.get("inputs") is None else kwargs["inputs"]
         self.running[run_id] = self.claim(serialized["name"], arguments, kwargs.get("tool_call_id"), task)
@@ -221,6 +312,7 @@ class Calls(BaseCallbackHandler):
 
     def on_tool_end(self, output: Any, *, run_id: UUID, **kwargs: Any) -> None:
         record = self.visit.record(self.running[run_id].name)
+        # A requested call commits its result next, which makes this update durable too.
         (record.update if model_call.get() else record.commit)(finished=True)
         self.running.pop(run_id).ended.set_result(None)
 
@@ -230,15 +322,20 @@ class Calls(BaseCallbackHandler):
 
 
 _calls: ContextVar[Calls | None] = ContextVar("osprotocol_langchain_calls", default=None)
+# LangChain adds the handler in this variable, if there is one, to the callbacks of everything that starts.
 register_configure_hook(_calls, inheritable=False)
 
 
 async def with_all_tools(node: Awaitable[Any], task: str | None = None) -> Any:
-    """Await a node. A tool's interrupt waits for the others, or those of a `task`: `gather` leaves them behind."""
+    """Await a node. If a tool interrupts it, wait for the other running tools before raising the interrupt.
+
+    A node runs its tools with `asyncio.gather`, which raises at the first interrupt and leaves the others running. With
+    the id of a LangGraph `task`, wait only for that task's tools.
+    """
     try:
         return await node
     except GraphInterrupt:
         running = [] if (calls := _calls.get()) is None else list(calls.running.values())
-        if ends := [asyncio.wrap_future(one.ended) for one in running if task in (None, one.task)]:
+        if ends := [asyncio.wrap_future(call.ended) for call in running if task in (None, call.task)]:
             await asyncio.wait(ends, timeout=_JOIN_S)
         raise

@@ -1,4 +1,12 @@
-"""A copy of a graph in which the nodes, the conditional edges and the tasks are steps."""
+"""Makes a copy of a LangGraph graph in which every node, conditional edge and ``@task`` runs as a step.
+
+`run_graph` calls `Rewriter.graph` and runs the copy, so the user's graph stays unchanged. LangGraph still does the
+scheduling, and `NodeStep` in `steps.py` executes or replays each piece of user code.
+
+In a compiled graph, a node's ``bound`` is the runnable with the user's code, and its ``writers`` run afterward to apply
+the update and follow the edges. An *entrypoint* is a graph of LangGraph's functional API: one function that calls
+tasks.
+"""
 
 from __future__ import annotations
 
@@ -42,6 +50,7 @@ Graph: TypeAlias = "Pregel[Any, Any, Any, Any]"
 
 
 def _is_entrypoint(graph: Graph) -> bool:
+    """Return whether a graph was made by ``@entrypoint``, which only its channels reveal."""
     return (graph.input_channels, graph.output_channels) == (START, END)
 
 
@@ -49,7 +58,10 @@ require_internal(_is_entrypoint(entrypoint()(lambda _: None)), "langgraph", "the
 
 
 class _Async(Runnable[Any, Any]):
-    """A runnable that callbacks and traces do not see. It has a `subgraph` if it is nothing but that."""
+    """A runnable that calls an async function, and that callbacks and traces do not see.
+
+    If the node that it replaces is a subgraph, `subgraph` is the copy of that graph, for `stopping.py` to read.
+    """
 
     def __init__(self, invoke: Invoke, subgraph: Graph | None = None) -> None:
         self._invoke, self.subgraph = invoke, subgraph
@@ -62,22 +74,28 @@ class _Async(Runnable[Any, Any]):
 
 
 def _with_records(node: Any) -> Any:
-    """A node in which each `ToolNode` that receives its input records its calls."""
+    """Return a runnable in which each `ToolNode` that receives the node's input records its calls; see `tools.py`.
+
+    This looks inside bindings, fallbacks and the first element of a sequence, as in ``tools.with_fallbacks([...])``.
+    """
     if isinstance(node, ToolNode):
         return _Async(lambda state, config: node_tools.get().invoke(node, state, config))
     if isinstance(node, RunnableBindingBase | RunnableWithFallbacks | RunnableSequence):
-        parts = {name: _with_records(one) for name, one in node if name in ("bound", "runnable", "fallbacks", "first")}
+        parts = {
+            name: _with_records(part) for name, part in node if name in ("bound", "runnable", "fallbacks", "first")
+        }
         return node.model_copy(update=parts)
     return list(map(_with_records, node)) if isinstance(node, list | tuple) else node
 
 
 class Rewriter:
-    """Copies a graph and its subgraphs.
+    """Copies a graph and its subgraphs, and collects facts about them for `run_graph`.
 
     Attributes:
-        names: of the steps that it knows of. Those of tasks are known when they are called.
-        has_entrypoint: a part uses the functional API.
-        has_breakpoints: a graph stops before or after a node.
+        names: the step names of the nodes and edges copied so far. Tasks are missing, since their names are only known
+            when they are called.
+        has_entrypoint: whether any of the graphs is an entrypoint.
+        has_breakpoints: whether any of the graphs is compiled to stop before or after a node.
     """
 
     def __init__(self, run: GraphRun) -> None:
@@ -86,36 +104,51 @@ class Rewriter:
         self.has_entrypoint = self.has_breakpoints = False
 
     def graph(self, graph: Graph, prefix: str = "", outer_keys: frozenset[str] = frozenset()) -> Graph:
-        """The copy. The names of its steps begin with `prefix`."""
-        self.has_breakpoints |= bool(graph.interrupt_before_nodes or graph.interrupt_after_nodes)
-        keys = outer_keys | message_keys(graph)
-        nodes = {name: self._node(graph, name, prefix, keys) for name in graph.nodes}
-        store, cached = graph.store and StepStore(graph.store), graph.cache and _StepCache(graph.cache)
-        return graph.copy({"nodes": nodes, "store": store, "cache": cached})
+        """Return the durable copy of a graph.
 
-    def _node(self, graph: Graph, name: str, prefix: str, keys: frozenset[str]) -> Any:
-        node, whole = graph.nodes[name], prefix + name
-        numbers = count(1)
-        changes: dict[str, Any] = {"writers": [self._edge(one, whole, numbers, keys) for one in node.writers]}
+        Args:
+            graph: the user's graph.
+            prefix: the start of its step names, such as ``research.`` for a subgraph in the node ``research``.
+            outer_keys: the state keys that hold messages in the enclosing graphs.
+        """
+        self.has_breakpoints |= bool(graph.interrupt_before_nodes or graph.interrupt_after_nodes)
+        message_state_keys = outer_keys | message_keys(graph)
+        nodes = {name: self._node(graph, name, prefix, message_state_keys) for name in graph.nodes}
+        store, cache = graph.store and StepStore(graph.store), graph.cache and _StepCache(graph.cache)
+        return graph.copy({"nodes": nodes, "store": store, "cache": cache})
+
+    def _node(self, graph: Graph, name: str, prefix: str, message_state_keys: frozenset[str]) -> Any:
+        """Return a copy of the node `name` whose code and conditional edges run as steps."""
+        node, full_name = graph.nodes[name], prefix + name
+        edge_numbers = count(1)
+        changes: dict[str, Any] = {
+            "writers": [self._edge(writer, full_name, edge_numbers, message_state_keys) for writer in node.writers]
+        }
         invoke: Invoke
         if name == START:
             return node.copy(changes)
         if isinstance(node.bound, Pregel):
-            inner = self.graph(node.bound, f"{whole}.", keys)
-            return node.copy({**changes, "bound": _Async(partial(_nested, inner), inner), "subgraphs": [inner]})
+            subgraph = self.graph(node.bound, f"{full_name}.", message_state_keys)
+            return node.copy(
+                {**changes, "bound": _Async(partial(_nested, subgraph), subgraph), "subgraphs": [subgraph]}
+            )
         if _is_entrypoint(graph):
             self.has_entrypoint = True
             invoke = partial(self._entrypoint, node.bound, prefix)
         else:
-            self.names.add(whole)
-            # The timeout of a try would include a delay that is waited out in it.
+            self.names.add(full_name)
+            # The durable delay (`retries.py`) is waited out inside the next try, so it would count toward the node's
+            # timeout. A node with a timeout therefore keeps LangGraph's own delays.
             policies = () if node.timeout else node.retry_policy or graph.retry_policy
             changes |= {"retry_policy": without_delays(policies)} if policies else {}
-            invoke = self._in_steps(graph, name, prefix, partial(self._step, whole, keys, policies))
+            invoke = self._in_steps(graph, name, prefix, partial(self._step, full_name, message_state_keys, policies))
         return node.copy({**changes, "bound": _Async(invoke)})
 
     def _in_steps(self, graph: Graph, name: str, prefix: str, step: Callable[..., Awaitable[Any]]) -> Invoke:
-        """A plain node. In an agent, the options of its `Durable` apply."""
+        """Return the function that runs an ordinary node through `step`, which is a partial of `_step`.
+
+        If the graph is an agent with `Durable`, that middleware's options apply to its model and tool nodes.
+        """
         node, agent = graph.nodes[name].bound, agent_of(graph)
         if isinstance(node, ToolNode):
             step = partial(step, tools=node)
@@ -128,38 +161,52 @@ class Rewriter:
         return partial(step, _with_records(node).ainvoke, function=function_of(node))
 
     def _with_subagents(self, prefix: str, tool: str) -> AbstractContextManager[None]:
-        loop, inner = asyncio.get_running_loop(), f"{prefix}{tool}."
-        at_most_once = frozenset([f"{inner}tools"] if f"{prefix}tools" in self._run.at_most_once else [])
-        silent = Rewriter(replace(self._run, at_most_once=at_most_once, transcript=GraphTranscript()))
+        """Return a context in which the graphs that a handed-over tool calls run as durable copies.
+
+        Their steps are named after the tool, and they send nothing to the stream. If the agent's ``tools`` node is at
+        most once, so is that of the subagent.
+        """
+        loop, inner_prefix = asyncio.get_running_loop(), f"{prefix}{tool}."
+        at_most_once = frozenset([f"{inner_prefix}tools"] if f"{prefix}tools" in self._run.at_most_once else [])
+        silent_rewriter = Rewriter(replace(self._run, at_most_once=at_most_once, transcript=GraphTranscript()))
 
         def call(name: str, method: Callable[..., Any], graph: Graph, /, *args: Any, **options: Any) -> Any:
             makes_own_steps = agent_of(graph) is not None and "tools" in graph.nodes and tool_node_of(graph) is None
-            if makes_own_steps:  # it has a thread of its own, and runs as in `ctx.host`
+            # Its tool node is wrapped already: it has a conversation thread of its own, and makes steps as any agent in
+            # `ctx.host` does.
+            if makes_own_steps:
                 return method(graph, *args, **options)
-            return silent._call_graph(loop, inner, name, method, graph, *args, **options)
+            return silent_rewriter._call_graph(loop, inner_prefix, name, method, graph, *args, **options)
 
         return intercepting(call)
 
-    def _edge(self, writer: Any, source: str, numbers: Iterator[int], keys: frozenset[str]) -> Any:
-        """A writer of a node. That of a conditional edge calls a method of a tuple that has the user's function."""
+    def _edge(self, writer: Any, source: str, edge_numbers: Iterator[int], message_state_keys: frozenset[str]) -> Any:
+        """Return a copy of a conditional edge's writer whose routing function is a step; other writers are unchanged.
+
+        The steps are named ``<source>.route``, ``<source>.route2`` and so on. `edge_numbers` counts the conditional
+        edges of the source node.
+        """
+        # The `afunc` of an ordinary writer is its own method. That of a conditional edge is a method of LangGraph's
+        # branch, a named tuple whose `path` is the user's routing function.
         route: Any = getattr(writer, "afunc", None)
         branch: Any = getattr(route, "__self__", None)
         if route is not None and branch is writer:
             return writer
         path: Any = getattr(branch, "path", None)
         require_internal(isinstance(branch, tuple) and isinstance(path, Runnable), "langgraph", "the path of an edge")
-        number = next(numbers)  # not the name of its function, which a deploy may change
+        number = next(edge_numbers)  # Edges are numbered, because a deploy may rename the routing function.
         name = f"{source}.route{number if number > 1 else ''}".replace(f"{START}.", "")
         self.names.add(name)
-        in_step = _Async(partial(self._step, name, keys, None, path.ainvoke, function=function_of(path)))
-        made = copy.copy(writer)
-        made.afunc = getattr(branch._replace(path=in_step), route.__name__)
-        return made
+        # An edge has None for its retry policies, since it is retried with its node.
+        in_step = _Async(partial(self._step, name, message_state_keys, None, path.ainvoke, function=function_of(path)))
+        writer_copy = copy.copy(writer)
+        writer_copy.afunc = getattr(branch._replace(path=in_step), route.__name__)
+        return writer_copy
 
     async def _step(
         self,
         name: str,
-        keys: frozenset[str],
+        message_state_keys: frozenset[str],
         policies: Any,
         invoke: Invoke,
         state: Any,
@@ -168,55 +215,78 @@ class Rewriter:
         tools: ToolNode | None = None,
         function: Callable[..., Any] | None = None,
     ) -> Any:
-        step = NodeStep(self._run, name, invoke, state, config, keys)
+        """Execute or replay a node or edge as a step, and return its result.
+
+        Callers bind the first four arguments, and LangGraph supplies `state` and `config`. `function` is the user's
+        function, which may declare a limit. `NodeStep` and its `result` explain the others.
+        """
+        step = NodeStep(self._run, name, invoke, state, config, message_state_keys)
         return await step.result(policies, settings or {}, tools, UserCall(name, function, (state,)))
 
-    async def _entrypoint(self, bound: Runnable[Any, Any], prefix: str, given: Any, config: RunnableConfig) -> Any:
-        """Its own code is replayed, as LangGraph does it after an interrupt."""
+    async def _entrypoint(
+        self, bound: Runnable[Any, Any], prefix: str, entrypoint_input: Any, config: RunnableConfig
+    ) -> Any:
+        """Run the function of an entrypoint as hosted code, and make a step of each ``@task`` that it calls.
+
+        The function itself is not a step. A replay executes it again, just as LangGraph does after an interrupt.
+        """
         schedule = options_of(config)[CALL]
 
+        # LangGraph calls this in place of `schedule` whenever the entrypoint calls a task.
         def call(function: Any, arguments: Any, *, retry_policy: Any = None, **options: Any) -> Any:
             name = prefix + getattr(function, "__name__", type(function).__name__)
             policies = () if options.get("timeout") else retry_policy or ()
 
             @wraps(function)
             async def task(*args: Any, **kwargs: Any) -> Any:
-                named = {**{str(at): one for at, one in enumerate(args)}, **kwargs}
+                argument_by_name = {**{str(index): argument for index, argument in enumerate(args)}, **kwargs}
                 invoke: Invoke = lambda *_: as_async(function)(*args, **kwargs)  # noqa: E731
-                step = NodeStep(self._run, name, invoke, named, get_config(), frozenset())
+                # The arguments take the place of a node's state, and no key of it is known to hold messages. A task has
+                # no step options and no `ToolNode`.
+                step = NodeStep(self._run, name, invoke, argument_by_name, get_config(), frozenset())
                 return await step.result(policies, {}, None, UserCall(name, function, args, kwargs))
 
             return schedule(task, arguments, retry_policy=without_delays(policies) or retry_policy, **options)
 
         with (
             setting(above, place_of(config)),
-            using(config, {CALL: call}) as calling,
-            Answers(calling).matching() as own,
+            using(config, {CALL: call}) as config_with_steps,
+            Answers(config_with_steps).matching() as task_config,
             intercepting(partial(self._call_graph, asyncio.get_running_loop(), prefix)),
         ):
-            return await bound.ainvoke(given, own)
+            return await bound.ainvoke(entrypoint_input, task_config)
 
     def _call_graph(
         self, loop: Any, prefix: str, name: str, method: Callable[..., Any], graph: Graph, /, *args: Any, **options: Any
     ) -> Any:
-        """Let a graph that an entrypoint's own code or an agent's tool calls run as its copy."""
+        """Run the durable copy of a graph that an entrypoint or a subagent's tool calls; see `intercepting`.
+
+        `name` is the name of the called `method`. A graph runs unchanged inside a step, or if it already is a copy. A
+        synchronous call can be durable only if it is an ``invoke`` in a worker thread, which may block while the copy
+        runs on the event loop.
+        """
         if is_hosted() and not any(isinstance(node.bound, _Async) for node in graph.nodes.values()):
             if name == "astream":
                 return method(self.graph(graph, prefix), *args, **options)
             if name == "invoke" and not is_on(loop):
-                called = self.graph(graph, prefix).ainvoke(*args, **options)
-                return asyncio.run_coroutine_threadsafe(called, loop).result()
+                coroutine = self.graph(graph, prefix).ainvoke(*args, **options)
+                return asyncio.run_coroutine_threadsafe(coroutine, loop).result()
             warn("an entrypoint calls a graph in a way that is not durable; use ainvoke or astream, or a task")
         return method(graph, *args, **options)
 
 
 async def _nested(graph: Graph, state: Any, config: RunnableConfig) -> Any:
-    with setting(above, place := place_of(config)):
-        return await graph.ainvoke(with_input_ids(state, message_keys(graph), place), config)
+    """Run the copy of a subgraph as a node, so that its steps are located below that node."""
+    with setting(above, location := place_of(config)):
+        return await graph.ainvoke(with_input_ids(state, message_keys(graph), location), config)
 
 
 class _StepCache(BaseCache[Any]):
-    """A replay finds in the cache what the first pass found there. So it asks for the same steps."""
+    """Wraps a graph's node cache so that each read in hosted code is a step.
+
+    LangGraph skips a node whose result is cached. A replay must see the same hits and misses as the first pass, or it
+    would ask for different steps.
+    """
 
     def __init__(self, cache: BaseCache[Any]) -> None:
         super().__init__(serde=cache.serde)
@@ -224,11 +294,12 @@ class _StepCache(BaseCache[Any]):
 
     async def aget(self, keys: Sequence[Any]) -> dict[Any, Any]:
         async def read() -> list[Any]:
-            found = await self._cache.aget(keys)
-            return [list(found[key]) if key in found else None for key in keys]
+            cached_by_key = await self._cache.aget(keys)
+            return [list(cached_by_key[key]) if key in cached_by_key else None for key in keys]
 
         if not is_hosted():
             return await self._cache.aget(keys)
+        # A key is a pair of a namespace and a digest, and the namespace ends in the name of the node.
         call = [above.get(), [key[0][-1] for key in keys]]
         values = await as_step("cache.read", call, read, codec=GraphValues(), raises=(Exception,), content=keys)
         return {key: value for key, value in zip(keys, values, strict=True) if value is not None}

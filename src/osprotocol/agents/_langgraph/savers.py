@@ -1,4 +1,9 @@
-"""The checkpointer for the graphs that the function of a node calls."""
+"""The checkpointer for graphs that a node's function calls from inside its step.
+
+Such an inner graph inherits the outer graph's checkpointer, and needs its checkpoints to continue after an interrupt.
+But a replay skips the step, so the checkpoints would be missing. `NodeSaver` therefore notes every write. `steps.py`
+stores the result of `noted` with the step, and passes it to `repeat` on replay.
+"""
 
 from __future__ import annotations
 
@@ -14,13 +19,18 @@ from osprotocol.agents._langgraph.threads import Questions, Thread, interrupts_i
 from osprotocol.errors import WorkflowDefinitionError
 
 _PLACE = ("checkpoint_ns", "checkpoint_id")
+"""The keys of ``configurable`` that identify a checkpoint within a thread."""
 
 
 class NodeSaver(BaseCheckpointSaver[Any]):
-    """The checkpointer of a graph as one step sees it. A replay does not run the step, so its writes are noted.
+    """Wraps a graph's checkpointer for one step, and notes the writes that pass through it.
 
     Attributes:
-        interrupt_ids: at which graphs in the step have stopped.
+        questions: which question each answer to an interrupt belongs to; shared with the wrapped checkpointer.
+        interrupt_ids: the ids of the interrupts at which graphs inside the step have stopped.
+        _noted: the writes, in a form that is stored. Each is ``["checkpoint", address, checkpoint, metadata,
+            new_versions]`` or ``["writes", address, writes, task_id, task_path]``, where the address has the keys
+            `_PLACE`.
     """
 
     def __init__(self, saver: BaseCheckpointSaver[Any]) -> None:
@@ -32,20 +42,25 @@ class NodeSaver(BaseCheckpointSaver[Any]):
         self.interrupt_ids: set[str] = set()
 
     def noted(self, *, is_finished: bool) -> list[list[Any]]:
-        """The writes that are still needed. A graph that is named after its task ends with that task."""
-        return [one for one in self._noted if not is_finished or ":" not in one[1]["checkpoint_ns"]]
+        """Return the writes that a replay needs. `is_finished` says whether the node has returned.
+
+        An inner graph whose namespace contains a task id (``node:id``) ends with that task, so its writes are only
+        needed while the node is unfinished.
+        """
+        return [entry for entry in self._noted if not is_finished or ":" not in entry[1]["checkpoint_ns"]]
 
     async def repeat(self, noted: list[list[Any]], config: Any) -> None:
-        """Write what an earlier pass noted."""
-        for kind, place, *arguments in noted:
+        """Apply the writes that an earlier pass has noted, to the thread that `config` names."""
+        for kind, address, *arguments in noted:
             if kind == "writes":
-                self.questions.note_writes([(arguments[1], *one) for one in arguments[0]])
+                # The arguments begin with the ``(channel, value)`` pairs and the task id.
+                self.questions.note_writes([(arguments[1], *channel_write) for channel_write in arguments[0]])
             write: Any = self._saver.aput if kind == "checkpoint" else self._saver.aput_writes
-            await write({"configurable": {"thread_id": config["configurable"].get("thread_id"), **place}}, *arguments)
+            await write({"configurable": {"thread_id": config["configurable"].get("thread_id"), **address}}, *arguments)
 
     def _note(self, kind: str, config: Any, *arguments: Any) -> None:
-        place = {key: config["configurable"].get(key) for key in _PLACE}
-        self._noted.append([kind, place, *Copier().copy(arguments)])
+        address = {key: config["configurable"].get(key) for key in _PLACE}
+        self._noted.append([kind, address, *Copier().copy(arguments)])
 
     def get_next_version(self, current: Any, channel: None) -> Any:
         return self._saver.get_next_version(current, channel)
@@ -64,16 +79,19 @@ class NodeSaver(BaseCheckpointSaver[Any]):
         return await self._saver.aget_delta_channel_history(config=config, channels=channels)
 
     async def aput(self, config: Any, checkpoint: Any, metadata: Any, new_versions: Any) -> Any:
-        changed = {key: one for key, one in checkpoint["channel_values"].items() if key in new_versions}
-        self._note("checkpoint", config, {**checkpoint, "channel_values": changed}, metadata, new_versions)
+        changed_values = {key: value for key, value in checkpoint["channel_values"].items() if key in new_versions}
+        self._note("checkpoint", config, {**checkpoint, "channel_values": changed_values}, metadata, new_versions)
         return await self._saver.aput(config, checkpoint, metadata, new_versions)
 
     async def aput_writes(
         self, config: Any, writes: Sequence[tuple[str, Any]], task_id: str, task_path: str = ""
     ) -> None:
-        self.interrupt_ids.update(one.id for one in interrupts_in(writes))
-        kept = [one for one in writes if not (one[0] in WRITES_IDX_MAP and isinstance(one[1], BaseException))]
-        self._note("writes", config, kept, task_id, task_path)
+        self.interrupt_ids.update(interrupt.id for interrupt in interrupts_in(writes))
+        # LangGraph saves a task's error to one of its special channels (`WRITES_IDX_MAP`). That is not noted.
+        writes_without_errors = [
+            write for write in writes if not (write[0] in WRITES_IDX_MAP and isinstance(write[1], BaseException))
+        ]
+        self._note("writes", config, writes_without_errors, task_id, task_path)
         await self._saver.aput_writes(config, writes, task_id, task_path)
 
     def get_tuple(self, config: Any) -> Any:
@@ -91,7 +109,11 @@ class NodeSaver(BaseCheckpointSaver[Any]):
         self._now(self.aput_writes(config, writes, task_id, task_path))
 
     def _now(self, call: Coroutine[Any, Any, Any]) -> Any:
-        """For a graph that is called without ``await``, perhaps while it blocks the loop. Writes never have to wait."""
+        """Run a coroutine to its end without an event loop, for a graph that is called synchronously.
+
+        The caller may be blocking the loop, so waiting could deadlock. Writes never have to wait; a read that does
+        raises `WorkflowDefinitionError`.
+        """
         try:
             call.send(None)
         except StopIteration as done:
@@ -101,7 +123,7 @@ class NodeSaver(BaseCheckpointSaver[Any]):
 
 
 def is_on(loop: asyncio.AbstractEventLoop) -> bool:
-    """Whether this thread is that of the loop."""
+    """Return whether the current thread is running this event loop."""
     try:
         return asyncio.get_running_loop() is loop
     except RuntimeError:

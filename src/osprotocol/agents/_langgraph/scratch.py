@@ -1,4 +1,12 @@
-"""`Scratch`: the checkpointer for one call of a graph that has none."""
+"""`Scratch`: an in-memory checkpointer for one call of a graph that was compiled without one.
+
+LangGraph can only continue after an interrupt if it has a checkpointer, so the adapters supply this one. Nothing in it
+is durable: a replay runs the graph again and rebuilds the checkpoints from the recorded steps.
+
+It extends LangGraph's `InMemorySaver`, and deletes from that class's dicts: ``storage[thread][namespace][checkpoint
+id]`` has the checkpoints, ``blobs[thread, namespace, channel, version]`` the values of the state, and ``writes[thread,
+namespace, checkpoint id]`` what tasks have written. The thread id is always "".
+"""
 
 from __future__ import annotations
 
@@ -13,7 +21,7 @@ from osprotocol.agents._langgraph.threads import OwnSaver, Questions, interrupts
 
 
 class _Copy(NamedTuple):
-    """A value that needs no further copy to be stored."""
+    """Marks a value that was already copied, so that `_Copies` stores it as it is."""
 
     value: Any
 
@@ -31,16 +39,26 @@ class _Copies(NamedTuple):
 
 
 def _copied(value: Any, depth: int = 3) -> Any:
-    """A copy of the outer dicts and lists, which LangGraph goes on to change after it has saved them."""
+    """Copy the outer `depth` levels of dicts and lists, which LangGraph keeps changing after it has saved them."""
     if depth and type(value) is dict:
-        return {key: _copied(one, depth - 1) for key, one in value.items()}
-    return [_copied(one, depth - 1) for one in value] if depth and type(value) is list else value
+        return {key: _copied(element, depth - 1) for key, element in value.items()}
+    return [_copied(element, depth - 1) for element in value] if depth and type(value) is list else value
 
 
 class Scratch(OwnSaver):
-    """Keeps the place at which one call of a graph stopped. That call has no thread id.
+    """Keeps the checkpoint at which one call of a graph has stopped.
 
-    The call continues only from its newest checkpoint, so the data of earlier ones is dropped.
+    The call continues only from its newest checkpoint, so the data of earlier ones is dropped to save memory.
+
+    Args:
+        copy: copies a value when it is saved or loaded.
+
+    Attributes:
+        questions: which question each answer to an interrupt belongs to; `answers.py` reads it.
+        _interrupts: the interrupts of the outermost graph that have not been taken, by the path of their task.
+        _lists: for each channel, a cache that avoids copying the unchanged start of a long list again.
+        _versions: the newest stored version, by namespace and channel.
+        _subgraphs: the namespaces of subgraphs, by the id of each outer checkpoint that they run under.
     """
 
     def __init__(self, copy: Callable[[Any], Any] = _copied) -> None:
@@ -48,13 +66,15 @@ class Scratch(OwnSaver):
         self.questions = Questions()
         self._interrupts: dict[str, list[Interrupt]] = {}
         self._lists: dict[str, ListCache] = defaultdict(lambda: ListCache(copy))
-        self._versions: dict[str, dict[str, Any]] = defaultdict(dict)  # by namespace and channel
-        self._subgraphs: dict[str, set[str]] = defaultdict(set)  # namespaces, by the checkpoint of their task
+        self._versions: dict[str, dict[str, Any]] = defaultdict(dict)
+        self._subgraphs: dict[str, set[str]] = defaultdict(set)
 
     def take_interrupts(self) -> list[tuple[str, Interrupt]]:
         """The interrupts since the last time, each with its place in the graph."""
-        found, self._interrupts = self._interrupts, {}
-        return [(path, one) for path, several in sorted(found.items()) for one in several]
+        interrupts_by_path, self._interrupts = self._interrupts, {}
+        return [
+            (path, interrupt) for path, interrupts in sorted(interrupts_by_path.items()) for interrupt in interrupts
+        ]
 
     def get_tuple(self, config: Any) -> Any:
         return self.questions.note(super().get_tuple(_in_thread(config)))
@@ -68,19 +88,26 @@ class Scratch(OwnSaver):
             if type(values.get(channel)) is list:
                 values[channel] = _Copy(self._lists[channel].convert(values[channel]))
         saved = super().put(_in_thread(config), {**checkpoint, "channel_values": values}, metadata, new_versions)
-        namespace, previous = config["configurable"]["checkpoint_ns"], config["configurable"].get("checkpoint_id")
-        if ":" in namespace:  # a subgraph that is named after its task ends with that task
-            for outer in metadata.get("parents", {}).values():
-                self._subgraphs[outer].add(namespace)
-        filled = values.keys()  # a delta channel is instead rebuilt from all that came before
-        self._drop_values(namespace, {channel: new_versions[channel] for channel in filled & new_versions.keys()})
-        if previous != checkpoint["id"]:
-            self._drop_writes(namespace, previous, filled)
-            for finished in self._subgraphs.pop(previous, ()):
-                self._drop_namespace(finished)
+        namespace, previous_id = config["configurable"]["checkpoint_ns"], config["configurable"].get("checkpoint_id")
+        # A subgraph whose namespace contains a task id ends with that task. It can be dropped once the outer graph has
+        # a newer checkpoint.
+        if ":" in namespace:
+            for outer_checkpoint_id in metadata.get("parents", {}).values():
+                self._subgraphs[outer_checkpoint_id].add(namespace)
+        # Only the history of channels with a value in this checkpoint can be dropped. A delta channel has none, and
+        # LangGraph rebuilds it from all earlier writes.
+        channels_with_values = values.keys()
+        self._drop_values(
+            namespace, {channel: new_versions[channel] for channel in channels_with_values & new_versions.keys()}
+        )
+        if previous_id != checkpoint["id"]:
+            self._drop_writes(namespace, previous_id, channels_with_values)
+            for finished_namespace in self._subgraphs.pop(previous_id, ()):
+                self._drop_namespace(finished_namespace)
         return saved
 
     def _drop_values(self, namespace: str, new_versions: dict[str, Any]) -> None:
+        """Delete the stored values that these new versions of channels replace."""
         for channel, version in new_versions.items():
             replaced = self._versions[namespace].get(channel)
             self._versions[namespace][channel] = version
@@ -88,6 +115,7 @@ class Scratch(OwnSaver):
                 self.blobs.pop(("", namespace, channel, replaced), None)
 
     def _drop_writes(self, namespace: str, checkpoint_id: str, channels: Collection[str]) -> None:
+        """Delete what tasks wrote to these channels after a checkpoint, since a newer checkpoint includes it."""
         writes = self.writes.get(("", namespace, checkpoint_id), {})
         for key, (_, channel, *_) in list(writes.items()):
             if channel in channels:
@@ -100,10 +128,12 @@ class Scratch(OwnSaver):
             self.writes.pop(("", namespace, checkpoint_id), None)
 
     def put_writes(self, config: Any, writes: Sequence[tuple[str, Any]], task_id: str, task_path: str = "") -> None:
+        # Only the outermost graph has an empty namespace. The interrupts of subgraphs propagate to it.
         if not config["configurable"].get("checkpoint_ns") and (interrupts := interrupts_in(writes)):
             self._interrupts[task_path or task_id] = interrupts
         super().put_writes(_in_thread(config), writes, task_id, task_path)
 
 
 def _in_thread(config: Any) -> dict[str, Any]:
+    """Return a config with the empty thread id, since `InMemorySaver` requires a thread."""
     return {**config, "configurable": {**config["configurable"], "thread_id": ""}}
