@@ -1,4 +1,14 @@
-"""`Durable` for Pydantic AI: agents that survive crashes, and ask people before they use certain tools."""
+"""`Durable` for Pydantic AI: agents that survive crashes, and ask people before they use certain tools.
+
+`Durable` is a *capability*, Pydantic AI's form of middleware. Its base class passes each model request and tool call to
+a backend, which `_pydantic_ai/steps.py` implements with steps. The methods here are hooks that Pydantic AI calls. They
+apply the policy (`_pydantic_ai/approvals.py`), and keep the run's stream consistent with the conversation
+(`agents/_transcript.py`). Their shared state is an `AgentRun`.
+
+`wrap_run` surrounds a whole agent run. In each turn come `prepare_tools`, the model request and `after_model_request`;
+then, for each tool call, `before_tool_validate`, `wrap_tool_execute` and `before_tool_execute`; and then
+`handle_deferred_tool_calls` if any calls need an approval. The output hooks come last.
+"""
 
 from __future__ import annotations
 
@@ -98,6 +108,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         durable_unit_noun="step",
         durable_container_noun="workflow",
         codec=WithTypes(),
+        # These say who opens each kind of toolset: the agent run, the first step that needs the toolset, or nobody.
         toolset_lifecycles={"function": "enter-always", "mcp": "enter-in-durable-unit", "dynamic": "enter-never"},
     )
 
@@ -115,6 +126,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         super().__init__(models=models, event_stream_handler=event_stream_handler, name=name)
         self._policy: Policy = ALLOW_ALL if policy is None else policy
         self._settings = model or StepSettings(), tools or {}
+        """The step options for the model, and those for the tools by name."""
         self._streams = stream
 
     @property
@@ -122,6 +134,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         return is_hosted()
 
     def for_agent(self, agent: AbstractAgent[AgentDepsT, Any]) -> AbstractCapability[AgentDepsT]:
+        # `Durable` is the innermost capability. `Outermost` records what the capabilities in between do with a call.
         return CombinedCapability([Outermost(), super().for_agent(agent)])
 
     def get_durable_operation_backend(self) -> Steps:
@@ -134,9 +147,11 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
     async def wrap_run(self, ctx: RunContext[AgentDepsT], *, handler: WrapRunHandler) -> AgentRunResult[Any]:
         label = ctx.run_id or ""
         model, tools = self._settings
+        # If the agent runs inside a step, it makes no steps of its own. Fail instead of ignoring their limits.
         for settings in (model, *tools.values()):
             require_held_limit(f"agent {self.name!r}", settings.get("limit"))
         if workflow_context() is not None:
+            # Concurrent runs may get each other's ids on replay, so look up the id that this run had in the first pass.
             label = label_of(f"pydantic-ai {self.name}", _content_of(ctx), label)
         run = AgentRun(ctx.run_id, label, ctx.deps, is_from_release=is_old_journal())
         run.transcript = transcript = Transcript(self._streams, self.name)
@@ -146,15 +161,20 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
             warn(f"{text}; to hide something there, use after_model_request or after_tool_execute", in_steps=True)
         current_run.set(run)
         try:
+            # Pydantic AI keeps the work that is replayed in this scope out of its traces and metrics.
             with replay_scope():
                 result = await super().wrap_run(ctx, handler=handler)
         except BaseException as error:
             if isinstance(error, Exception):
+                # Withdraw the streamed response that the conversation did not accept.
                 transcript.settle(None)
-            if not isinstance(error, Exception) or isinstance(error, UsageLimitExceeded):  # no filter has rejected them
+            # After a cancellation or a usage limit, stream the pending results. Any other error may come from a filter
+            # that has rejected them.
+            if not isinstance(error, Exception) or isinstance(error, UsageLimitExceeded):
                 transcript.send_results(results_in(ctx.messages))
             transcript.send_results(run.results.items())
             raise
+        # No further model request follows, so complete the history and the stream with the last turn's results.
         add_notices(run, result.all_messages())
         transcript.settle(said_in(result.response) if transcript.unsettled else None)
         transcript.send_results((*results_in(result.all_messages()), *run.results.items()))
@@ -162,33 +182,41 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
 
     async def before_node_run(self, ctx: RunContext[AgentDepsT], *, node: Any) -> Any:
         run = run_of(ctx)
-        if run.transcript.unsettled:  # for a node that `iter` has streamed, this hook comes afterwards
+        # Note that this turn's response has a draft. For a node that `agent.iter` has streamed, this hook runs after
+        # the request.
+        if run.transcript.unsettled:
             run.drafted_step = ctx.run_step
+        # An agent run is a graph. It starts with a `UserPromptNode`, and then a `ModelRequestNode` and a
+        # `CallToolsNode` alternate.
         if isinstance(node, UserPromptNode) and self.in_durable_context:
             warn_of_run_handler(self.name)
         elif isinstance(node, ModelRequestNode):
             run.results.clear()
             add_notices(run, [node.request])
             mark_unknown_outcomes([*ctx.messages, node.request])
-            last = ctx.messages[-1] if run.transcript.unsettled and ctx.messages else None
-            run.transcript.settle(said_in(last) if isinstance(last, ModelResponse) else None)
+            # A draft that is still unsettled belongs to a response that never reached a `CallToolsNode`.
+            last_message = ctx.messages[-1] if run.transcript.unsettled and ctx.messages else None
+            run.transcript.settle(said_in(last_message) if isinstance(last_message, ModelResponse) else None)
         elif isinstance(node, CallToolsNode):
-            said = said_in(node.model_response)
-            run.calls.block_all_but(said.calls)
-            if self._streams and ctx.run_step != run.drafted_step:  # a hook has answered for the model
+            message = said_in(node.model_response)
+            # This is the response as all hooks have left it. Record the calls that they removed as blocked.
+            run.calls.block_all_but(message.calls)
+            # A hook has answered in place of the model, so no step has created a draft.
+            if self._streams and ctx.run_step != run.drafted_step:
                 run.transcript.draft((step_name(f"{self.name}.model"), f"{run.label}/{ctx.run_step}"))
-            run.transcript.settle(said)
+            run.transcript.settle(message)
         return await super().before_node_run(ctx, node=node)
 
     async def after_model_request(
         self, ctx: RunContext[AgentDepsT], *, request_context: ModelRequestContext, response: ModelResponse
     ) -> ModelResponse:
         self._approvals.match_journal(ctx, response.tool_calls)
-        run, said = run_of(ctx), said_in(response)
-        run.calls, run.results = Response([run.label, ctx.run_step], said.calls), {}
+        run, message = run_of(ctx), said_in(response)
+        run.calls, run.results = Response([run.label, ctx.run_step], message.calls), {}
+        # A draft without a step was replayed, so an earlier pass has already streamed this response.
         for draft in run.transcript.unsettled[-1:]:
             if draft.step is None and not run.hides_tokens:
-                draft.assume(said)
+                draft.assume(message)
         return await super().after_model_request(ctx, request_context=request_context, response=response)
 
     def get_default_run_id(self) -> str | None:
@@ -202,6 +230,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         async def now() -> int:
             return shown_now(SystemClock())
 
+        # The time is read in a step, so that every pass gets the same value.
         return to_datetime(await as_step(f"{self.name}.started", run_id, now)) if self.in_durable_context else None
 
     async def durable_sleep(self, seconds: float) -> None:
@@ -217,6 +246,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
     async def before_tool_validate(
         self, ctx: RunContext[AgentDepsT], *, call: ToolCallPart, tool_def: ToolDefinition, args: RawToolArgs
     ) -> RawToolArgs:
+        # `Approvals` needs the definition later, when the tool may be missing from `ctx.tools`.
         run_of(ctx).called[call.tool_name] = tool_def
         return await super().before_tool_validate(ctx, call=call, tool_def=tool_def, args=args)
 
@@ -229,16 +259,20 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         args: ValidatedToolArgs,
         handler: WrapToolExecuteHandler,
     ) -> Any:
+        # This raises an error if the call needs a decision first, or is denied.
         await self._approvals.check(ctx, call, tool_def, args)
         with setting(called_tool, call.tool_name):
-            run = partial(super().wrap_tool_execute, ctx, call=call, tool_def=tool_def, args=args, handler=handler)
+            execute = partial(super().wrap_tool_execute, ctx, call=call, tool_def=tool_def, args=args, handler=handler)
             if tool_def.durable is not False or not self.in_durable_context:
-                return await run()
+                return await execute()
+            # A tool with ``durable=False`` is not a step. It runs again in every pass, and may make steps of its own.
             limit = self._settings[1].get(call.tool_name, {}).get("limit")
             refuse_limit(call.tool_name, limit, "it has durable=False")
 
-            async def hosted() -> Any:  # its steps, such as another agent's, must not be taken for another call's
-                return await current_context().host(run(), key=f"{run_of(ctx).label} {call.tool_call_id}")
+            # A separate `ctx.host` keeps the tool's steps, such as those of an inner agent, apart from those of other
+            # calls.
+            async def hosted() -> Any:
+                return await current_context().host(execute(), key=f"{run_of(ctx).label} {call.tool_call_id}")
 
             guards = guards_of(ctx)
             return await (hosted() if guards is None else guards.make_try("hosted", hosted, guards.dump))
@@ -254,13 +288,16 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         if not self.in_durable_context:
             return durable
         steps = self.get_durable_operation_backend()
-        # The visit does not enter the toolsets that are durable by now.
+        # Wrap the toolsets that the base class has not made durable; the visit does not enter the others. The tools of
+        # an `ExternalToolset` are not executed here.
         return (durable or toolset).visit_and_replace(
             lambda leaf: leaf if isinstance(leaf, ExternalToolset) else InSteps(leaf, steps)
         )
 
     async def prepare_tools(self, ctx: RunContext[AgentDepsT], tool_defs: list[ToolDefinition]) -> list[ToolDefinition]:
         tools = [self._approvals.marked(ctx, tool) for tool in await super().prepare_tools(ctx, tool_defs)]
+        # This agent may have to wait for people, which is impossible if it runs inside the step of an outer agent's
+        # function.
         if callable(self._policy) or any(tool.kind == "unapproved" for tool in tools):
             leave_function_step(self.name)
         return tools
@@ -273,6 +310,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
     async def before_output_validate(
         self, ctx: RunContext[AgentDepsT], *, output_context: OutputContext, output: RawOutput
     ) -> RawOutput:
+        # For a union of outputs, only the raw output shows which function the model chose.
         if output_context.has_function and output_context.function_name is None:
             run_of(ctx).output_kind = kind_in(output)
         return output
@@ -286,16 +324,24 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         handler: WrapOutputProcessHandler,
     ) -> Any:
         name = self._approvals.output_name(ctx, output_context, output)
+        # The output is plain data, about which the policy says nothing.
         if name is None:
             return await handler(output)
-        allowed = await self._approvals.allowed_output(ctx, name, output_context, output)
+        allowed_output = await self._approvals.allowed_output(ctx, name, output_context, output)
         if ctx.partial_output or not self.in_durable_context:
-            return await handler(allowed)
+            return await handler(allowed_output)
         tool = None if output_context.tool_def is None else output_context.tool_def.name
-        tools = self._settings[1]
-        settings = next((tools[one] for one in (tool, output_context.function_name) if one and one in tools), None)
-        steps, user_call = self.get_durable_operation_backend(), UserCall(name, kwargs=_arguments_in(allowed))
-        return await steps.call_function(ctx, name, lambda: handler(allowed), settings, user_call)
+        settings_by_tool = self._settings[1]
+        settings = next(
+            (
+                settings_by_tool[candidate]
+                for candidate in (tool, output_context.function_name)
+                if candidate and candidate in settings_by_tool
+            ),
+            None,
+        )
+        steps, user_call = self.get_durable_operation_backend(), UserCall(name, kwargs=_arguments_in(allowed_output))
+        return await steps.call_function(ctx, name, lambda: handler(allowed_output), settings, user_call)
 
 
 def _arguments_in(output: Any) -> Mapping[str, Any]:
@@ -304,10 +350,11 @@ def _arguments_in(output: Any) -> Mapping[str, Any]:
 
 
 def _filters_stream(capability: AbstractCapability[Any]) -> bool:
+    """Return whether another capability wraps Pydantic AI's event stream, and so might hide something in it."""
     return capability.has_wrap_run_event_stream and not isinstance(capability, Durable)
 
 
 def _content_of(ctx: RunContext[Any]) -> list[Any]:
-    """What tells a run of an agent from others beside it."""
+    """Return the data by which a replay tells a run of an agent from concurrent runs of the same agent."""
     history = [getattr(part, "content", None) for message in ctx.messages for part in message.parts]
     return [ctx.prompt, history, as_first_seen(ctx.deps), ctx.metadata]

@@ -1,4 +1,21 @@
-"""A policy for the tools and output functions of a Pydantic AI agent."""
+"""Applies a policy to the tools and output functions of a Pydantic AI agent.
+
+Pydantic AI *defers* a tool call if the tool's kind is ``unapproved``, or if the call raises `ApprovalRequired`. It runs
+the response's other calls, asks its capabilities to approve or deny the deferred ones, and then runs the approved ones.
+The policy uses this mechanism for every call that it does not simply allow; such a call is *held*. A `Verdict` is the
+recorded rule for a call, which a replay applies even if the policy has changed.
+
+The hooks of `Durable` in `agents/pydantic_ai.py` call `Approvals` in this order:
+
+1. `marked`, for each tool before a model request.
+2. `match_journal`, after the model's response.
+3. `check`, before each call. It may hold the call.
+4. `answer`, for the held calls. Approved calls then pass `check` again.
+5. `confirm`, with a call's final arguments.
+
+An *output function* receives the agent's final output. It cannot be deferred, so `allowed_output` waits for the
+decision in place.
+"""
 
 from __future__ import annotations
 
@@ -40,16 +57,20 @@ from osprotocol.agents._verdicts import History, Verdict
 from osprotocol.agents.policy import Allow, Ask, Policy, names, rule_for
 
 _DEFAULT_OUTPUT_TOOL = "final_result"
+"""The prefix of the names that Pydantic AI gives to output tools that the user has not named."""
 
 
 class Approvals:
-    """Holds the calls that a policy does not simply allow, and decides about all calls that are held."""
+    """The policy of one agent. The state of each agent run is kept in its `AgentRun`."""
 
     def __init__(self, agent: str, policy: Policy) -> None:
         self._agent, self._policy = agent, policy
 
     def marked(self, ctx: RunContext[Any], tool: ToolDefinition) -> ToolDefinition:
-        """A tool as one that requires an approval, if no call of it may run without a decision."""
+        """Return a tool's definition, with the kind ``unapproved`` if the policy holds all calls of the tool.
+
+        A policy function needs the arguments of a call, so it is applied later, in `check`.
+        """
         is_held = tool.kind == "function" and not callable(self._policy) and may_hold(self._policy, tool.name)
         if not is_held:
             return tool
@@ -57,83 +78,122 @@ class Approvals:
         return replace(tool, kind="unapproved")
 
     def match_journal(self, ctx: RunContext[Any], calls: Sequence[ToolCallPart]) -> None:
-        """Prepare to replay the calls of a recorded answer, although the tools or the policy may have changed."""
+        """Prepare to replay the calls of a recorded response, although the tools or the policy may have changed.
+
+        Stop the run if the journal has a call of a tool that the agent no longer has.
+        """
         run = run_of(ctx)
         for call in calls if is_replaying() else ():
             tool, history = ctx.tools.get(call.tool_name), self._history(run, call.tool_name, call.tool_call_id)
             if tool is None:
                 stop_if_removed(call.tool_name, call.args_as_dict(), history)
             elif call.tool_name in run.marked and history.has_begun and not history.questions:
-                tool.kind = "function"  # it ran before the approvals of its turn; `check` holds its other calls
+                # The call ran without an approval, so it preceded the approvals of its turn. Unmark the tool to keep
+                # that order. `check` still holds the tool's other calls.
+                tool.kind = "function"
 
     async def check(self, ctx: RunContext[Any], call: ToolCallPart, tool: ToolDefinition, args: dict[str, Any]) -> None:
-        """Called before each tool runs.
+        """Return if a tool call may run now, and otherwise hold or deny it. Called before each try of a call.
 
         Raises:
-            ApprovalRequired: the call is not simply allowed.
-            ToolFailed: something else has approved the call, and the policy does not.
+            ApprovalRequired: the call needs a decision, which `answer` will make.
+            ToolFailed: something else has approved the call, but the policy or its approvers do not.
         """
-        policy, run, which = self._policy, run_of(ctx), (ctx.run_step, call.tool_call_id, call.tool_name)
+        policy, run, call_key = self._policy, run_of(ctx), (ctx.run_step, call.tool_call_id, call.tool_name)
         is_repeated = (guards := guards_of(ctx)) is not None and guards.repeats(_as_json(args))
-        if which in run.decided or is_repeated:
-            return  # people have decided, perhaps before an earlier try
-        is_named = callable(policy) or (ctx.tool_call_approved and has_rule(policy, call.tool_name))
+        if call_key in run.decided or is_repeated:
+            return  # `answer` has allowed the call, or this repeats a try that was allowed.
+        # `ctx.tool_call_approved` here means that something other than `answer` has approved the call.
+        policy_applies = callable(policy) or (ctx.tool_call_approved and has_rule(policy, call.tool_name))
         if callable(policy) and run.is_from_release and not ctx.tool_call_approved:
-            raise ApprovalRequired  # releases held every call, and their journals have the steps in that order
-        if not (is_named or (call.tool_name in run.marked and not ctx.tool_call_approved)):
+            # Old releases only: 0.1 held every call under a policy function, and its journals have the steps in that
+            # order.
+            raise ApprovalRequired
+        # The policy has nothing to decide here. A verdict is still needed, since an earlier pass may have stored a
+        # stricter one.
+        if not (policy_applies or (call.tool_name in run.marked and not ctx.tool_call_approved)):
             policy = ALLOW_ALL
         arguments, _ = _arguments(call, _as_json(args), tool.parameters_json_schema)
         verdict = self._verdict(ctx, policy, call, arguments, is_guarded=False)
         if not ctx.tool_call_approved and not isinstance(verdict.rule, Allow):
-            run.held[which] = verdict
+            run.held[call_key] = verdict
             raise ApprovalRequired
-        # A handler of the user's, or `deferred_tool_results`, does not stand in for the people whom the policy names.
+        # An approval from the user's own handler, or from `deferred_tool_results`, does not replace the approvers whom
+        # the policy names. With None as the schema, they cannot edit the arguments.
         decision = await decide(verdict, _key(run, call), None)
         if decision is not None and not decision.allowed:
             raise ToolFailed(decision.notice)
 
     async def confirm(self, ctx: RunContext[Any], call: ToolCallPart, args: dict[str, Any]) -> None:
-        """Ask again if another capability has changed an approved argument. The tool's own types may convert it."""
-        run, tool, id = run_of(ctx), call.tool_name, call.tool_call_id
-        if (decided := run.decided.pop((ctx.run_step, id, tool), None)) is None:
+        """Ask the approvers again if another capability has changed an argument after their approval.
+
+        A conversion by the tool's own types, such as from ``"5"`` to ``5``, is not a change.
+
+        Raises:
+            ToolFailed: the changed call is not allowed.
+        """
+        run, tool, call_id = run_of(ctx), call.tool_name, call.tool_call_id
+        if (decided := run.decided.pop((ctx.run_step, call_id, tool), None)) is None:
             return
-        (first, approved), actual = decided, _as_json(args)
+        (first_verdict, approved), actual = decided, _as_json(args)
         differing = [name for name, value in approved.items() if actual.get(name, value) != value]
-        if not differing or not isinstance(first.rule, Ask) or first.is_from_release:
+        if not differing or not isinstance(first_verdict.rule, Ask) or first_verdict.is_from_release:
             return
         expected = _converted(ctx, tool, approved)
         changed = {name: actual[name] for name in differing if actual[name] != expected.get(name)}
         if changed:
-            key, arguments = f"{_key(run, call)} changed", approved | changed
+            host_key, arguments = f"{_key(run, call)} changed", approved | changed
             verdict = Verdict(
-                self._policy, tool, arguments, first.rule, key, lambda _: self._history(run, tool, id, key)
+                self._policy,
+                tool,
+                arguments,
+                first_verdict.rule,
+                host_key,
+                lambda _: self._history(run, tool, call_id, host_key),
             )
-            if (decision := await decide(verdict, key, None)) is not None and not decision.allowed:
+            if (decision := await decide(verdict, host_key, None)) is not None and not decision.allowed:
                 raise ToolFailed(decision.notice)
 
     def _verdict(
         self, ctx: RunContext[Any], policy: Policy, call: ToolCallPart, arguments: dict[str, Any], *, is_guarded: bool
     ) -> Verdict:
-        run, name, id = run_of(ctx), call.tool_name, call.tool_call_id
-        held = run.held.pop((ctx.run_step, id, name), None)
-        if held is not None and held.arguments == arguments:
-            return held
-        rule, key = current_rule(policy, name, arguments, is_guarded=is_guarded), _key(run, call)
-        if run.is_from_release and isinstance(rule, Ask) and run.has_gone_on() and not is_hosted_recorded(key):
-            rule = Allow()  # the release made the call without a request, and perhaps without a step
-        record = run.calls.find(call_of(call)) if (guards := guards_of(ctx)) is None else guards.record
-        return Verdict(policy, name, arguments, rule, key, lambda _: self._history(run, name, id), record)
+        """Return the verdict for a call, reusing the one with which `check` held the call if the arguments are equal.
 
-    def _history(self, run: AgentRun, tool: str, call: str | None, key: str | None = None) -> History:
-        """A step has the name of its tool without the prefixes of toolsets. One that is not durable is hosted."""
-        words, hosted = tool.split("_"), host_records(key or f"{run.label} {call}")
-        names = (f"{self._agent}.{'_'.join(words[at:])}" for at in range(len(words)))
-        steps = [one for name in names for one in step_records(name, [[run.label, call]])]
+        `is_guarded` says that the tool itself requires an approval. Only a rule that names the tool lifts that
+        requirement.
+        """
+        run, name, call_id = run_of(ctx), call.tool_name, call.tool_call_id
+        held_verdict = run.held.pop((ctx.run_step, call_id, name), None)
+        if held_verdict is not None and held_verdict.arguments == arguments:
+            return held_verdict
+        rule, host_key = current_rule(policy, name, arguments, is_guarded=is_guarded), _key(run, call)
+        if run.is_from_release and isinstance(rule, Ask) and run.has_gone_on() and not is_hosted_recorded(host_key):
+            rule = Allow()  # Old releases only: 0.1 made this call without a request, and perhaps without a step.
+        record = run.calls.find(call_of(call)) if (guards := guards_of(ctx)) is None else guards.record
+        return Verdict(policy, name, arguments, rule, host_key, lambda _: self._history(run, name, call_id), record)
+
+    def _history(self, run: AgentRun, tool: str, call_id: str | None, host_key: str | None = None) -> History:
+        """Return what the journal has about a tool call.
+
+        Args:
+            run: the agent's run.
+            tool: the name by which the model called the tool.
+            call_id: the id of the call.
+            host_key: the key of the `ctx.host` in which people are asked. Default: the key that `_key` returns.
+        """
+        # The step's name lacks the prefixes that toolsets add, so try each suffix: for "db_read", both "db_read" and
+        # "read". A tool with ``durable=False`` has no step, and runs in a `ctx.host` with the same key as the approval.
+        words, hosted_records = tool.split("_"), host_records(host_key or f"{run.label} {call_id}")
+        step_names = (f"{self._agent}.{'_'.join(words[start:])}" for start in range(len(words)))
+        steps = [record for name in step_names for record in step_records(name, [[run.label, call_id]])]
         next_turn = step_records(run.model_step, [[run.label, None]]) if run.model_step else []
-        return History(hosted, steps, next_turn, is_passed=bool(hosted))
+        return History(hosted_records, steps, next_turn, is_passed=bool(hosted_records))
 
     async def answer(self, ctx: RunContext[Any], requests: DeferredToolRequests) -> DeferredToolResults:
-        """Decide about the calls that are held. Outside of workflows, those that need people stay held."""
+        """Approve or deny the deferred calls of a response. People are asked about all of them concurrently.
+
+        Outside a workflow, calls that need a person get no answer, and so remain deferred.
+        """
         run = run_of(ctx)
         approvals: dict[str, Any] = {}
         answered_by: dict[str, str] = {}
@@ -142,10 +202,11 @@ class Approvals:
             tool = ctx.tools.get(call.tool_name) or run.called[call.tool_name]
             validated = requests.validated_args.get(call.tool_call_id, {})
             arguments, schema = _arguments(call, validated, tool.parameters_json_schema)
-            # The policy holds no call that it allows, so the tool has asked.
+            # If the policy allows a call that is deferred, the tool itself must have asked for an approval. The
+            # exception is a journal of 0.1, in which a policy function held every call.
             is_guarded = tool.kind == "unapproved" or not (callable(self._policy) and run.is_from_release)
-            if (refusal := self._refused_by_release(run, call, tool)) is not None:
-                approvals[call.tool_call_id] = ToolDenied(refusal.notice)
+            if (old_rejection := self._refused_by_release(run, call, tool)) is not None:
+                approvals[call.tool_call_id] = ToolDenied(old_rejection.notice)
                 return
             verdict = self._verdict(ctx, self._policy, call, arguments, is_guarded=is_guarded)
             decision = await decide(verdict, _key(run, call), schema)
@@ -155,8 +216,8 @@ class Approvals:
                 answered_by[call.tool_call_id] = ", ".join(decision.by)
             if decision.allowed:
                 run.decided[ctx.run_step, call.tool_call_id, call.tool_name] = verdict, decision.arguments
-                changed = None if decision.arguments == arguments else decision.arguments
-                approvals[call.tool_call_id] = ToolApproved(override_args=changed)
+                edited_arguments = None if decision.arguments == arguments else decision.arguments
+                approvals[call.tool_call_id] = ToolApproved(override_args=edited_arguments)
                 run.notices[call.tool_call_id] = decision.notice
             else:
                 approvals[call.tool_call_id] = ToolDenied(decision.notice)
@@ -165,54 +226,81 @@ class Approvals:
         return requests.build_results(approvals=approvals, answered_by=answered_by)
 
     def _refused_by_release(self, run: AgentRun, call: ToolCallPart, tool: ToolDefinition) -> Outcome | None:
-        """Releases asked nobody about arguments that Pydantic AI has to convert, and told the model so."""
-        schema, sent = tool.parameters_json_schema, call.args_as_dict()
-        if not run.is_from_release or problems_of_schema(schema) or not (problems := problems_in(sent, schema)):
+        """Old releases only: return the rejection that 0.1 gave a call, or None if it gave none.
+
+        That release asked nobody about arguments that did not fit the schema before conversion. It told the model that
+        they were invalid, and recorded nothing. A replay must repeat that if the run has continued since.
+        """
+        schema, model_arguments = tool.parameters_json_schema, call.args_as_dict()
+        if (
+            not run.is_from_release
+            or problems_of_schema(schema)
+            or not (problems := problems_in(model_arguments, schema))
+        ):
             return None
-        if is_hosted_recorded(_key(run, call)) or not isinstance(rule_for(self._policy, call.tool_name, sent), Ask):
+        if is_hosted_recorded(_key(run, call)) or not isinstance(
+            rule_for(self._policy, call.tool_name, model_arguments), Ask
+        ):
             return None
-        told = "; ".join(f"$.arguments{path[1:]}: {problem}" for path, problem in problems)
-        return Outcome(False, sent, f"The arguments are not valid: {told}") if run.has_gone_on() else None
+        details = "; ".join(f"$.arguments{path[1:]}: {problem}" for path, problem in problems)
+        return Outcome(False, model_arguments, f"The arguments are not valid: {details}") if run.has_gone_on() else None
 
     def output_name(self, ctx: RunContext[Any], context: OutputContext, output: Any) -> str | None:
-        """What a policy and the steps call an output. None for plain data, unless the policy names its tool."""
+        """Return the name under which the policy and the journal know an output, or None if it needs no step.
+
+        An output may have two names: that of the *output tool* through which the model delivers it, and that of the
+        user's function. A name that the policy uses wins. Otherwise the tool's name does, unless it is Pydantic AI's
+        default. Plain data, which has no function, gets a name only if the policy names its tool.
+        """
         tool = None if context.tool_def is None else context.tool_def.name
         rules = {} if callable(self._policy) else self._policy
-        suspects = [name for name, rule in rules.items() if not (isinstance(rule, Allow) or name in ("*", *ctx.tools))]
-        function = function_of(ctx, context, output, suspects)
+        # These keys restrict something that is not a tool, so they may be the names of output functions.
+        restricted_names = [
+            name for name, rule in rules.items() if not (isinstance(rule, Allow) or name in ("*", *ctx.tools))
+        ]
+        function = function_of(ctx, context, output, restricted_names)
         if function is None:
             return tool if tool in rules else None
         if tool is None:
             return function
-        both = (function, tool) if tool.startswith(_DEFAULT_OUTPUT_TOOL) else (tool, function)
+        candidates = (function, tool) if tool.startswith(_DEFAULT_OUTPUT_TOOL) else (tool, function)
         arguments = _output_arguments(context, output)
-        return next((name for name in both if names(self._policy, name, arguments)), both[0])
+        return next((name for name in candidates if names(self._policy, name, arguments)), candidates[0])
 
     async def allowed_output(self, ctx: RunContext[Any], name: str, context: OutputContext, output: Any) -> Any:
-        """What an output function may be called with.
+        """Apply the policy to an output, and return the output to process, including any edits by approvers.
+
+        `name` is the result of `output_name`.
 
         Raises:
-            ModelRetry: it may not be called.
-            UserError: people must decide, and no workflow runs the agent.
+            ModelRetry: the call is denied, or the output is partial and the policy does not simply allow it.
+            UserError: people must decide, but the agent does not run in a workflow.
         """
         run, call, tool = run_of(ctx), context.tool_call, context.tool_def
         aliases = _names_of_output(ctx, context, output)
+        # While streaming, Pydantic AI also calls the output function with incomplete output.
         if ctx.partial_output:
             if isinstance(rule_with_aliases(self._policy, name, aliases, _output_arguments(context, output)), Allow):
                 return output
-            raise ModelRetry("The call is not complete.")  # the stream skips this part
-        key = f"{run.label} {ctx.tool_call_id} {name}"
-        is_done = run.ran_unasked(f"{self._agent}.{name}", [[run.label, ctx.tool_call_id]])
+            raise ModelRetry("The call is not complete.")  # Pydantic AI then skips this partial output.
+        host_key = f"{run.label} {ctx.tool_call_id} {name}"
+        ran_without_approval = run.ran_unasked(f"{self._agent}.{name}", [[run.label, ctx.tool_call_id]])
         arguments, schema = _output_arguments(context, output), None
         if call is not None and tool is not None:
             arguments, schema = _arguments(call, arguments, tool.parameters_json_schema)
         rule = rule_with_aliases(self._policy, name, aliases, arguments)
-        if is_done and isinstance(rule, Ask) and not is_hosted_recorded(key):
+        # Old releases only: 0.1 has already called the function without an approval, so it is too late to ask.
+        if ran_without_approval and isinstance(rule, Ask) and not is_hosted_recorded(host_key):
             rule = Allow()
         verdict = Verdict(
-            self._policy, name, arguments, rule, key, lambda _: self._history(run, name, ctx.tool_call_id, key)
+            self._policy,
+            name,
+            arguments,
+            rule,
+            host_key,
+            lambda _: self._history(run, name, ctx.tool_call_id, host_key),
         )
-        decision = await decide(verdict, key, schema)
+        decision = await decide(verdict, host_key, schema)
         if decision is None:
             raise UserError(f"The output {name!r} needs an approval; run the agent in a workflow, with ctx.host.")
         if not decision.allowed:
@@ -223,13 +311,17 @@ class Approvals:
         run.notices[ctx.tool_call_id] = decision.notice
         assert ctx.tool_manager is not None
         validator = (ctx.tool_manager.tools or {})[tool.name].args_validator
-        changed = validator.validate_python(decision.arguments, context=ctx.validation_context)
-        is_whole = not isinstance(changed, dict) or (isinstance(output, dict) and output.keys() == changed.keys())
-        return changed if is_whole else next(iter(changed.values()))  # hooks get a single argument by itself
+        edited = validator.validate_python(decision.arguments, context=ctx.validation_context)
+        is_whole = not isinstance(edited, dict) or (isinstance(output, dict) and output.keys() == edited.keys())
+        # Pydantic AI passes a function's only argument to hooks by itself, not in a dict. Return the edit in that form.
+        return edited if is_whole else next(iter(edited.values()))
 
 
 def add_notices(run: AgentRun, messages: Sequence[ModelMessage]) -> None:
-    """Tell the model of edited calls, in the request that has their results. Only text results change."""
+    """Tell the model which calls approvers have edited, by changing the trailing requests in `messages` in place.
+
+    A notice goes in front of a text result. Any other result stays unchanged, and the notice is added as a user prompt.
+    """
     for message in reversed(messages if run.notices else ()):
         if not isinstance(message, ModelRequest):
             break
@@ -243,6 +335,7 @@ def add_notices(run: AgentRun, messages: Sequence[ModelMessage]) -> None:
 
 
 def _key(run: AgentRun, call: ToolCallPart) -> str:
+    """Return the key of the `ctx.host` in which people are asked about a call."""
     return f"{run.label} {call.tool_call_id}"
 
 
@@ -251,7 +344,11 @@ def _as_json(value: Any) -> Any:
 
 
 def _converted(ctx: RunContext[Any], name: str, arguments: dict[str, Any]) -> Any:
-    """Arguments as the types of a tool convert them; unchanged if they do not fit, or code mode hides the tool."""
+    """Return arguments as a tool's types convert them, as JSON data.
+
+    They are returned unchanged if they are invalid, or if the tool is hidden by *code mode*, in which the model calls
+    tools from a script.
+    """
     assert ctx.tool_manager is not None
     if (tool := (ctx.tool_manager.tools or {}).get(name)) is not None:
         with suppress(ValidationError):
@@ -262,29 +359,31 @@ def _converted(ctx: RunContext[Any], name: str, arguments: dict[str, Any]) -> An
 def _arguments(
     call: ToolCallPart, validated: Mapping[str, Any], schema: dict[str, Any]
 ) -> tuple[dict[str, Any], dict[str, Any] | None]:
-    """The arguments that a policy and people see, and their schema if they fit it.
+    """Return the arguments that the policy and approvers see, and the schema by which approvers may edit them.
 
-    They are the model's. Where those do not fit, as ``"5"`` for an integer, they are what the tool will get.
+    These are the model's arguments. A value that does not fit the schema, such as ``"5"`` for an integer, is replaced
+    by the one in `validated`, which the tool will get. If the result still does not fit, the schema is None.
     """
-    sent = call.args_as_dict()
-    problems = () if problems_of_schema(schema) else problems_in(sent, schema)
+    model_arguments = call.args_as_dict()
+    problems = () if problems_of_schema(schema) else problems_in(model_arguments, schema)
     if not problems:
-        return sent, schema
-    only = next(iter(validated.values()), None)
-    if len(validated) == 1 and not validated.keys() & sent.keys() and isinstance(only, dict):
-        validated = only  # the fields of the tool's one parameter
-    unfit = {name for name in sent if any(name in path for path, _ in problems)}
-    converted = sent | {name: validated[name] for name in unfit & validated.keys()}
+        return model_arguments, schema
+    first_value = next(iter(validated.values()), None)
+    if len(validated) == 1 and not validated.keys() & model_arguments.keys() and isinstance(first_value, dict):
+        validated = first_value  # For a tool whose only parameter is a model, the schema has that model's fields.
+    unfit_names = {name for name in model_arguments if any(name in path for path, _ in problems)}
+    converted = model_arguments | {name: validated[name] for name in unfit_names & validated.keys()}
     return converted, None if problems_in(converted, schema) else schema
 
 
 def _names_of_output(ctx: RunContext[Any], context: OutputContext, output: Any) -> list[str]:
-    """Those of its tool and of its function."""
+    """Return the names of an output's tool and function, omitting any that it lacks."""
     tool = None if context.tool_def is None else context.tool_def.name
     return [name for name in (tool, function_of(ctx, context, output, ())) if name is not None]
 
 
 def _output_arguments(context: OutputContext, output: Any) -> dict[str, Any]:
+    """Return an output as a dict of arguments. A single value goes under its parameter's name, or under ``output``."""
     data = _as_json(output)
     fields = [] if context.object_def is None else list(context.object_def.json_schema.get("properties", ()))
     if isinstance(data, dict):

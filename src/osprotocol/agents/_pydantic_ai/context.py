@@ -1,4 +1,9 @@
-"""What a tool of Pydantic AI changes in its `RunContext` besides `deps`: usage, metadata and pending messages."""
+"""Records what a Pydantic AI tool changes in its `RunContext`, and repeats those changes on replay.
+
+A tool can add to ``ctx.usage``, change ``ctx.metadata`` and enqueue messages for the model. A replay skips the tool, so
+these changes are stored with the step's result or error. `_step` in `_pydantic_ai/steps.py` calls `record` inside the
+step and `restore` around it. Changes to ``ctx.deps`` are tracked separately, by `as_step`.
+"""
 
 from __future__ import annotations
 
@@ -12,38 +17,44 @@ from osprotocol._values.tagged.objects import dump_tagged, load_tagged
 from osprotocol.agents._pydantic_ai.usage import as_usage, metered
 
 _CHANGES = "osprotocol_changes"
-"""The key in the result of a step, or the attribute of its error, that carries them."""
+"""The key in a step's result, or the attribute of its error, that carries the changes."""
 
 
 class ContextChanges:
-    """Those of one step.
+    """The changes that one step makes to a `RunContext`.
 
     Args:
-        ctx: what its function gets.
-        with_messages: Pydantic AI does not store what the function enqueues, since the step is none of its operations.
+        ctx: the context that the step's function gets.
+        with_messages: whether to record enqueued messages too. Pydantic AI stores them for its own durable operations,
+            but not for the other steps that the adapter makes.
     """
 
     def __init__(self, ctx: RunContext[Any], *, with_messages: bool = False) -> None:
         self._ctx = ctx
         self._pending = ctx.pending_messages if with_messages else None
         self._added: dict[str, Any] = {}
+        """The usage that all tries of the step have added, by field of `RunUsage`."""
         self._is_recorded_here = False
+        """Whether the step was executed in this pass, so that the context already has the changes."""
 
     async def record(self, body: Callable[[], Awaitable[Any]]) -> Any:
-        """One try of the step. Its outcome carries the changes."""
+        """Execute one try of the step, and attach the changes to its result, which must be a dict, or to its error."""
         self._is_recorded_here = True
-        metadata = {key: canonical(one) for key, one in (self._ctx.metadata or {}).items()}
-        enqueued = {one.enqueue_id for one in self._pending or ()}
+        # Keep canonical forms instead of the values, to notice changes that are made in place.
+        metadata_before = {key: canonical(value) for key, value in (self._ctx.metadata or {}).items()}
+        ids_before = {message.enqueue_id for message in self._pending or ()}
 
         def changes() -> dict[str, Any]:
-            now = self._ctx.metadata or {}
-            found = {
+            metadata_now = self._ctx.metadata or {}
+            changed = {
                 "usage": self._added,
-                "metadata": {key: one for key, one in now.items() if metadata.get(key) != canonical(one)},
-                "removed": [key for key in metadata if key not in now],
-                "enqueued": [one for one in self._pending or () if one.enqueue_id not in enqueued],
+                "metadata": {
+                    key: value for key, value in metadata_now.items() if metadata_before.get(key) != canonical(value)
+                },
+                "removed": [key for key in metadata_before if key not in metadata_now],
+                "enqueued": [message for message in self._pending or () if message.enqueue_id not in ids_before],
             }
-            return {_CHANGES: dump_tagged(found)} if any(found.values()) else {}
+            return {_CHANGES: dump_tagged(changed)} if any(changed.values()) else {}
 
         try:
             with metered(self._ctx.usage, self._added):
@@ -72,6 +83,6 @@ class ContextChanges:
             metadata.update(changes["metadata"])
             for key in changes["removed"]:
                 metadata.pop(key, None)
-        if self._pending is not None:  # a step beside this one may have stored the same
-            known = {one.enqueue_id for one in self._pending}
-            self._pending.extend(one for one in changes["enqueued"] if one.enqueue_id not in known)
+        if self._pending is not None:  # A concurrent step may have recorded the same messages, so skip duplicates.
+            pending_ids = {message.enqueue_id for message in self._pending}
+            self._pending.extend(message for message in changes["enqueued"] if message.enqueue_id not in pending_ids)

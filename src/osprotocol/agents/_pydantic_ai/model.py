@@ -1,4 +1,9 @@
-"""The model of a Pydantic AI agent while a step asks it."""
+"""Wraps the model of a Pydantic AI agent while a step calls it, to stream its output and count its cost.
+
+`Durable.get_wrapper_model` in `agents/pydantic_ai.py` applies the wrapper, only inside steps. Output goes to the agent
+run's `Transcript`, where each response is a *draft* that can still be corrected or withdrawn; see
+`agents/_transcript.py`.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +30,7 @@ from osprotocol.context import CurrentStep
 
 
 class AskedInStep(WrapperModel):
-    """A model that is asked in a step, which tells what was spent, and what the model writes."""
+    """A model that charges each response to a step, and streams the response if `Durable` has `stream` set."""
 
     def __init__(self, wrapped: Model, step: CurrentStep, run: AgentRun) -> None:
         super().__init__(wrapped)
@@ -38,9 +43,12 @@ class AskedInStep(WrapperModel):
         model_settings: ModelSettings | None,
         model_request_parameters: ModelRequestParameters,
     ) -> ModelResponse:
-        if self._transcript.stream and isinstance(self.wrapped, FallbackModel):  # it abandons no stream that has begun
+        """Return a whole response. If the run streams, make a streaming request, so that text is sent as it arrives."""
+        # A `FallbackModel` does not switch models once a stream has begun. Make a plain request to it, and let each of
+        # its models stream, so that it still falls back after a failure in mid-stream.
+        if self._transcript.stream and isinstance(self.wrapped, FallbackModel):
             fallback = copy.copy(self.wrapped)
-            fallback.models = [AskedInStep(one, self._step, self._run) for one in fallback.models]
+            fallback.models = [AskedInStep(model, self._step, self._run) for model in fallback.models]
             return await fallback.request(messages, model_settings, model_request_parameters)
         if self._transcript.stream:
             try:
@@ -49,7 +57,9 @@ class AskedInStep(WrapperModel):
                         pass
                 return stream.get()
             except ModelHTTPError as error:
-                if not names_usage_option(error):  # which Pydantic AI sends with every stream
+                # Pydantic AI sends the usage option with every streaming request. If the server rejects it, do without
+                # streaming.
+                if not names_usage_option(error):
                     raise
             warn(f"model {self.model_name!r} does not stream, because its server rejects stream_options", in_steps=True)
         response = await super().request(messages, model_settings, model_request_parameters)
@@ -66,40 +76,43 @@ class AskedInStep(WrapperModel):
         model_request_parameters: ModelRequestParameters,
         run_context: RunContext[Any] | None = None,
     ) -> AsyncGenerator[StreamedResponse]:
+        """Open a streamed response, and copy its text to the run's stream. Withdraw the text if the request fails."""
+        # Tool results that reach the model have passed all filters, so they may be streamed.
         self._transcript.send_results(results_in(messages))
         draft = self._transcript.draft() if self._transcript.stream else None
-        shown = None if self._run.hides_tokens else draft
-        asked = super().request_stream(messages, model_settings, model_request_parameters, run_context)
+        live_draft = None if self._run.hides_tokens else draft
+        opening = super().request_stream(messages, model_settings, model_request_parameters, run_context)
         try:
-            async with asked as stream:
-                yield stream if shown is None else cast(StreamedResponse, _Sent(stream, shown))
+            async with opening as stream:
+                yield stream if live_draft is None else cast(StreamedResponse, _Sent(stream, live_draft))
         except Exception:
-            if shown is not None:
-                self._transcript.fail(shown)
+            if live_draft is not None:
+                self._transcript.fail(live_draft)
             raise
         spend_response(self._step, stream.get())
-        if shown is not None:
-            self._transcript.revise(shown, said_in(stream.get()))
+        if live_draft is not None:
+            self._transcript.revise(live_draft, said_in(stream.get()))
 
 
 def said_in(response: ModelResponse) -> Said:
-    """What the stream shows of a response."""
+    """Return the text and the tool calls of a response, as the stream shows them."""
     text = "".join(part.content for part in response.parts if isinstance(part, TextPart))
     return Said(text, [*map(call_of, response.tool_calls)])
 
 
 def results_in(messages: Sequence[ModelMessage]) -> Iterator[tuple[str, Any]]:
-    """The results that follow the last response."""
-    for message in takewhile(lambda one: not isinstance(one, ModelResponse), reversed(messages)):
+    """Yield the call id and the content of each tool result or retry prompt after the last model response."""
+    for message in takewhile(lambda candidate: not isinstance(candidate, ModelResponse), reversed(messages)):
         for part in message.parts:
             if part.part_kind in ("tool-return", "retry-prompt"):
                 yield part.tool_call_id, part.content
 
 
 class _Sent:
-    """A stream whose text also goes to `Execution.parts`, whoever reads it."""
+    """A proxy for a streamed response that writes its text to a draft as it is iterated."""
 
     def __init__(self, stream: StreamedResponse, draft: Draft) -> None:
+        # Bypass `__setattr__`, which forwards to the stream.
         vars(self).update(_stream=stream, _draft=draft)
 
     def __getattr__(self, name: str) -> Any:

@@ -1,4 +1,10 @@
-"""`Outermost`: the part of `Durable` that sees calls and responses as all other capabilities have left them."""
+"""`Outermost`: the half of `Durable` that wraps a tool call outside all other capabilities.
+
+Capabilities are Pydantic AI's middleware. `Durable` must be the innermost, so it sees only the calls that the others
+let through. But those *guards* run again on replay, and might then answer differently. `Outermost` sees each call as
+the model made it and each result as the model will get it, so it can record the guards' answer and repeat it on replay
+(see `agents/_guards.py`). `Durable.for_agent` adds it to the agent.
+"""
 
 from __future__ import annotations
 
@@ -25,12 +31,15 @@ from osprotocol.agents._pydantic_ai.run import call_of, run_of
 from osprotocol.agents._pydantic_ai.steps import ToolGuards, tool_guards
 
 _HANDLED = (*ToolGuards.signals, ValidationError, RunCancelled)
-"""The errors of a call after which Pydantic AI lets the other calls go on."""
+"""The errors of a tool call for which Pydantic AI does not cancel the response's other calls."""
 
 
 @dataclass
 class Outermost(AbstractCapability[Any]):
-    """Gives each call its record. `Durable` itself must be the innermost capability."""
+    """Gives each tool call its `CallRecord`, and runs the other capabilities under a `ToolGuards`.
+
+    It has no effect outside hosted code, or while the run replays a response that release 0.1 recorded.
+    """
 
     def get_ordering(self) -> CapabilityOrdering:
         return CapabilityOrdering(position="outermost")
@@ -48,12 +57,16 @@ class Outermost(AbstractCapability[Any]):
         if not is_hosted() or run.is_from_release:
             return await handler(args)
         record = run.calls.take(call_of(call))
+        # A guard blocked this call in an earlier pass, and that stands.
         if "blocked" in record.fields:
             raise ToolFailed(record.fields["blocked"])
         try:
+            # `Durable` finds the guards through the context variable. `parallel.run` holds an error back while other
+            # calls run steps, because Pydantic AI would cancel those calls.
             with setting(tool_guards, guards := ToolGuards(record, ctx, args)):
                 result = await run.calls.parallel.run(partial(guards.run, lambda: handler(args)), record, _HANDLED)
         except ApprovalRequired:
+            # The call will come through here again after its approval, and must get the same record.
             run.calls.put_back(call_of(call), record)
             raise
         run.results[call.tool_call_id] = result.return_value if isinstance(result, ToolReturn) else result
@@ -62,7 +75,10 @@ class Outermost(AbstractCapability[Any]):
     async def wrap_output_process(
         self, ctx: RunContext[Any], *, output_context: OutputContext, output: Any, handler: WrapOutputProcessHandler
     ) -> Any:
-        """With ``end_strategy="exhaustive"``, the function of an output tool runs beside the other calls."""
+        """Run an output tool's function as one of the response's parallel calls.
+
+        With ``end_strategy="exhaustive"``, it runs concurrently with the other calls, so its error could cancel them.
+        """
         run = run_of(ctx)
         if not is_hosted() or run.is_from_release or ctx.partial_output or ctx.tool_call_id is None:
             return await handler(output)

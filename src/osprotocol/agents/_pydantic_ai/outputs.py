@@ -1,4 +1,10 @@
-"""Which function of the user's an output of a Pydantic AI agent calls, where its `OutputContext` does not say."""
+"""Finds the user's function that will receive the final output of a Pydantic AI agent.
+
+An agent's `output_type` may contain functions, and a policy refers to them by name. Pydantic AI's `OutputContext`
+usually has that name. It lacks it for `Choices` with actions, and for a union of outputs that the model writes as text:
+``{"result": {"kind": "refund", "data": {...}}}``. The *kind* in that text names the member of the union that the model
+chose. `_pydantic_ai/approvals.py` calls `function_of`.
+"""
 
 from __future__ import annotations
 
@@ -16,21 +22,27 @@ from osprotocol.agents._pydantic_ai.run import run_of
 
 
 def kind_in(output: RawOutput) -> str | None:
-    """The member of a union that the model has picked, as the schema in its request tells it to."""
-    with suppress(ValueError, LookupError, TypeError):  # Pydantic AI tells the model what is wrong
+    """Return the kind that the model chose in the raw output of a union, or None if the output is malformed."""
+    with suppress(ValueError, LookupError, TypeError):  # Pydantic AI reports malformed output to the model.
+        # Ignore any text around the JSON object, such as a Markdown fence.
         data = from_json(output[output.index("{") : output.rindex("}") + 1]) if isinstance(output, str) else output
         return str(data["result"]["kind"])
     return None
 
 
 def function_of(ctx: RunContext[Any], context: OutputContext, output: Any, suspects: Sequence[str]) -> str | None:
-    """The name of the function that gets an output; None if it is plain data.
+    """Return the name of the function that will receive an output, or None if the output is plain data.
+
+    For a union, the chosen kind is matched by position with the members of the agent's `output_type`. That fails if a
+    single run has overridden `output_type`, which Pydantic AI does not expose. The name is then a guess that prefers a
+    restricted name, so a wrong guess applies that name's rule to another output.
 
     Args:
-        ctx: of the run.
-        context: of the output.
-        output: validated.
-        suspects: names that count if the function cannot be told. The `output_type` of a single run is not public.
+        ctx: the context of the agent's run.
+        context: Pydantic AI's description of the output.
+        output: the validated output.
+        suspects: the names that the policy restricts and that are not tools. The first is returned if the function
+            cannot be determined.
     """
     if context.function_name is not None:
         return context.function_name
@@ -41,24 +53,26 @@ def function_of(ctx: RunContext[Any], context: OutputContext, output: Any, suspe
     if kind in kinds and len(members) == len(kinds) and all(map(_may_be_called, members, kinds)):
         member = members[kinds.index(kind)]
         return member.__name__ if inspect.isroutine(member) else None
-    # A function with one model as its parameter has the name of that model in the union.
+    # If a function's only parameter is a model, its kind is the name of that model, and does not reveal the function.
     is_ambiguous = kind is None or kind.startswith(type(output).__name__)
     return suspects[0] if is_ambiguous and suspects else kind or "output"
 
 
 def _members(spec: Any) -> Iterator[Any]:
+    """Yield the types and functions in an `output_type`, without their wrappers and in order."""
     if isinstance(spec, NativeOutput | PromptedOutput):
         yield from _members(spec.outputs)
     elif isinstance(spec, ToolOutput):
         yield from _members(spec.output)
     elif isinstance(spec, list | tuple):
-        for one in spec:
-            yield from _members(one)
+        for member in spec:
+            yield from _members(member)
     elif getattr(spec, "__name__", None) != "DeferredToolRequests":
         yield spec
 
 
 def _kinds_of(context: OutputContext) -> list[str]:
+    """Return the kinds of a union's members in the order of its JSON Schema, or an empty list if it is not a union."""
     with suppress(LookupError):
         options = context.object_def.json_schema["properties"]["result"]["anyOf"] if context.object_def else ()
         return [option["properties"]["kind"]["const"] for option in options]
@@ -66,11 +80,16 @@ def _kinds_of(context: OutputContext) -> list[str]:
 
 
 def _may_be_called(member: Any, kind: str) -> bool:
+    """Return whether `kind` could be the name of a member. A function's kind cannot be predicted, so any kind fits."""
     return inspect.isroutine(member) or kind.startswith(getattr(member, "__name__", "None"))
 
 
 def _choices_with_actions(members: list[Any], output_type: Any) -> str | None:
-    """`Choices` with actions are validated by another class of the same name."""
+    """Return the name of the `Choices` type for an output if its choices have actions, or else None.
+
+    Pydantic AI validates such choices with a second class of the same name. The output's type is then not one of the
+    agent's `members`, but has the name of one.
+    """
     if getattr(output_type, "__module__", None) != Choices.__module__ or output_type in members:
         return None
     name: str = output_type.__name__

@@ -1,4 +1,9 @@
-"""What the parts of `Durable` know of the run of an agent."""
+"""`AgentRun`: the state that the hooks of `Durable` share during one run of a Pydantic AI agent.
+
+One `Durable` serves every run of its agent, so it cannot keep this state itself. Its `wrap_run`, in
+`agents/pydantic_ai.py`, creates an `AgentRun` and sets `current_run`; other code gets it with `run_of`. The state is
+not stored: each pass rebuilds it. Here a *turn* is one model request with its tool calls, numbered by ``ctx.run_step``.
+"""
 
 from __future__ import annotations
 
@@ -18,25 +23,30 @@ from osprotocol.agents._verdicts import Verdict
 
 @dataclass
 class AgentRun:
-    """One run of an agent.
+    """The state of one run of an agent, such as one call of ``agent.run``.
 
     Attributes:
-        id: its `run_id`. Runs that begin in another order on replay get each other's.
-        label: what its steps and requests are known by: the `run_id` that it had on the first pass.
-        deps: which its steps may change.
-        model_step: the name of its last request to a model.
-        is_from_release: whether a release up to 62416b8 has stored the answer to that request.
-        decided: the verdicts and arguments of allowed calls that have not begun, by (turn, id, tool).
-        held: the verdicts on the calls that wait for a decision, likewise.
-        called: the tools that were called, by name. Code mode hides its tools from the context of a handler.
-        marked: the tools that require an approval only because of the policy.
-        notices: by the id of a call, what the model has yet to be told about it.
-        output_kind: which member of a union of outputs the model has picked in its last text.
-        calls: the records of the calls in the model's latest response.
-        results: by id, what those calls have returned.
-        transcript: what the stream has of the run.
-        drafted_step: the last turn for which a model has written to the stream.
-        hides_tokens: a capability filters Pydantic AI's own stream, so ours gets only whole responses.
+        id: Pydantic AI's `run_id`. Runs that start in a different order on replay get each other's ids.
+        label: the `run_id` from the first pass. It is stable, so it identifies the run's steps and requests.
+        deps: the run's dependencies, whose changes by steps are recorded.
+        model_step: the step name of the latest model request, or None before the first.
+        is_from_release: whether release 0.1 recorded the latest model response. That release made fewer steps, so a
+            replay must follow its path until the next response.
+        decided: the verdict and the approved arguments of each allowed call that has not begun, by (turn, call id, tool
+            name).
+        held: the verdict of each call that waits for a decision, with the same keys.
+        called: the definitions of the tools that were called, by name. They are kept because code mode, in which the
+            model calls tools from a script, hides its tools from ``ctx.tools``.
+        marked: the names of the tools that require an approval only because of the policy.
+        notices: by call id, the text about an approver's edit that the model has yet to get.
+        output_kind: the member of a union of outputs that the model chose in its last text; see
+            `_pydantic_ai/outputs.py`.
+        calls: the records of the calls in the latest model response.
+        transcript: what the run has written to the stream.
+        results: the results of the latest response's calls, by call id.
+        drafted_step: the last turn whose response has a draft in the transcript.
+        hides_tokens: whether a capability filters Pydantic AI's own event stream. The run's stream then gets only whole
+            responses.
     """
 
     id: str | None = None
@@ -57,11 +67,16 @@ class AgentRun:
     hides_tokens: bool = False
 
     def has_gone_on(self) -> bool:
-        """Whether the journal has the next request to the model."""
+        """Return whether the journal has the next model request, so that an earlier pass has finished this turn."""
+        # ``[[label, None]]`` identifies a model request; see `_identity_of` in `_pydantic_ai/steps.py`.
         return self.model_step is not None and is_recorded(self.model_step, [[self.label, None]])
 
     def ran_unasked(self, name: str, call: object) -> bool:
-        """Whether a release has made a call that it made no step of, or may have: its workflow waits for something."""
+        """Old releases only: return whether 0.1 may have called an output function, without a step or an approval.
+
+        That is assumed if the journal has an unfinished operation, more to replay, or a step for the call from a later
+        pass. `name` and `call` identify that step.
+        """
         run = workflow_run()
         if not self.is_from_release or run is None:
             return False
@@ -69,7 +84,10 @@ class AgentRun:
         return is_waiting or is_replaying() or is_recorded(name, call)
 
     def ran_without_step(self, name: str, call: object) -> bool:
-        """Whether a release has made a call without a step. Only making it again leads to the rest of the journal."""
+        """Old releases only: return whether 0.1 made a call without the step that `name` and `call` identify.
+
+        The call must then be made again, since the rest of the journal depends on its result.
+        """
         return self.is_from_release and is_replaying() and not is_recorded(name, call)
 
 
@@ -77,20 +95,24 @@ current_run: ContextVar[AgentRun | None] = ContextVar("osprotocol_agent_run", de
 
 
 def run_of(ctx: RunContext[Any]) -> AgentRun:
-    """The run that a context belongs to."""
+    """Return the state of the agent run that a context belongs to, or a temporary one if that run has not begun."""
     run = current_run.get()
     if run is not None and run.id == ctx.run_id:
         return run
-    return AgentRun(ctx.run_id, ctx.run_id, ctx.deps)  # its toolsets are prepared before it begins
+    # Pydantic AI prepares a run's toolsets before it calls `wrap_run`.
+    return AgentRun(ctx.run_id, ctx.run_id, ctx.deps)
 
 
 def call_of(part: ToolCallPart) -> ModelToolCall:
-    """A call in the form that all adapters share."""
+    """Convert a tool call of Pydantic AI to the form that all adapters share."""
     return ModelToolCall(part.tool_call_id, part.tool_name, part.args)
 
 
 def mark_unknown_outcomes(messages: list[ModelMessage]) -> None:
-    """Reword the results that Pydantic AI makes up for the calls of a stopped turn, which may have had their effect."""
+    """Reword, in place, the results that Pydantic AI invents for the calls of an interrupted turn.
+
+    Such a call may have had its effect, so the model is told that its outcome is unknown. Only hosted code is affected.
+    """
     for part in (part for message in messages for part in message.parts) if is_hosted() else ():
         if (
             isinstance(part, ToolReturnPart)

@@ -1,4 +1,8 @@
-"""Finds the MCP server of a Pydantic AI tool."""
+"""Finds the MCP server behind a Pydantic AI tool.
+
+A replay skips the calls that set up a server's session, such as a login. `agents/_mcp_sessions.py` therefore warns when
+a run continues on a new session, and this module shows it which session a tool uses.
+"""
 
 from __future__ import annotations
 
@@ -10,11 +14,15 @@ from pydantic_ai.toolsets import ToolsetTool
 from osprotocol.agents._mcp_sessions import McpServer
 
 _MCP_METADATA = {"meta", "annotations", "task"}
-"""What `MCPToolset` says about each tool. The class cannot be imported without an extra."""
+"""The metadata keys that `MCPToolset` gives each tool. They identify it, since importing the class needs an extra."""
 
 
 def server_of(tool: ToolsetTool[Any] | ToolDefinition | None, toolset_id: str | None) -> McpServer | None:
-    """Return None for other tools. A dynamic toolset shows only definitions, and connects anew in each pass."""
+    """Return the MCP server that provides a tool, or None if the tool is not an MCP tool.
+
+    For a dynamic toolset, only the tool's definition is available, so the session is None. That counts as a new session
+    in each pass, which is correct, because such a toolset connects again in each pass.
+    """
     definition = getattr(tool, "tool_def", tool)
     if definition is None or not _MCP_METADATA.issubset(definition.metadata or ()):
         return None

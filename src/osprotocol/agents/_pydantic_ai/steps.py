@@ -1,4 +1,14 @@
-"""What an agent of Pydantic AI does, as steps and messages of a run."""
+"""Executes the model requests, tool calls and other operations of a Pydantic AI agent as steps.
+
+Pydantic AI has an interface for durable engines: it passes each *durable operation* to a backend, which here is
+`Steps.execute`. It has no such operation for output functions, or for the tools of some toolsets (see `InSteps`); those
+go through `Steps.call_function`. Both paths end in `_step`. `Durable`, in `agents/pydantic_ai.py`, creates the objects
+of this module.
+
+A step's *call* value distinguishes it from other steps of the same name. It is usually ``[[run.label, tool_call_id]]``,
+with None as the id for a model request. *Guards* are the user's capabilities and wrapping toolsets around a tool call;
+see `agents/_guards.py`.
+"""
 
 from __future__ import annotations
 
@@ -63,22 +73,32 @@ from osprotocol.context import current_context, current_step
 from osprotocol.errors import InputExpiredError, NoClientError, WrongTaskError
 
 _FORMAT = "osprotocol_format"
-"""In the answers of a model. Releases up to 62416b8 did not write it, and made fewer steps after an answer."""
+"""A key that is added to each stored model response. Its absence marks release 0.1, which made fewer steps after a
+response."""
 _NOT_REQUESTS = ("cancel_suspended_response", "compact_messages", "count_tokens")
-"""What follows ``AGENT.model.`` in the names of the other operations of a model."""
+"""The suffixes after ``AGENT.model.`` that name a model's other operations, as opposed to a model id."""
 _SIGNALS: dict[str, type[Exception]] = {
     signal.__name__: signal for signal in (ApprovalRequired, CallDeferred, ModelRetry, ToolFailed)
 }
-"""What a function raises to steer the agent. Its step has not failed."""
+"""By name, the exceptions with which a function controls the agent. They are stored as results, not as failures."""
 _RETURNS = ("tool_return", "tool_content_result")
+"""The values of ``kind`` in a stored tool result which mean that the tool returned normally."""
 
 called_tool: ContextVar[str] = ContextVar("osprotocol_called_tool", default="")
-"""The name by which the model calls the tool that runs here. Its toolset may know it by another."""
+"""The name by which the model called the current tool. Its toolset may use another name, such as one without a
+prefix."""
 _asking_delegates: ContextVar[list[str] | None] = ContextVar("osprotocol_asking_delegates", default=None)
+"""In the step of `Steps.call_function`, the names of the inner agents that may need approvals. None elsewhere."""
 
 
 class Steps(CallableOperationBackend[StepSettings]):
-    """Makes each operation of an agent a step: ``AGENT.model``, ``AGENT.TOOL``, or named after what else it is."""
+    """The backend that runs each durable operation of an agent as a step, such as ``AGENT.model`` or ``AGENT.TOOL``.
+
+    Args:
+        agent: the name of the agent.
+        model: the options for the model's steps.
+        tools: the options for the tools' steps, by tool name.
+    """
 
     def __init__(self, agent: str, model: StepSettings, tools: Mapping[str, StepSettings]) -> None:
         config = RoleBasedOperationConfig[StepSettings](
@@ -88,6 +108,7 @@ class Steps(CallableOperationBackend[StepSettings]):
         self._agent, self._tools = agent, tools
 
     def _settings(self, tool: str) -> StepSettings:
+        """Return the step options for a tool. An entry under the name that the model used takes precedence."""
         return settings_of(self._tools, called_tool.get() if tool and called_tool.get() in self._tools else tool)
 
     async def execute(
@@ -99,14 +120,21 @@ class Steps(CallableOperationBackend[StepSettings]):
         cache_key: tuple[object, ...],
         config: StepSettings,
     ) -> object:
+        """Execute or replay one operation for Pydantic AI, and return its result as JSON data.
+
+        There are three cases: a model request, a tool call, and any other operation, such as listing tools. `cache_key`
+        holds the operation's inputs, from which the `RunContext`, the tool and its arguments are picked by type.
+        """
         ctx = _part_of(cache_key, RunContext)
         run = (current_run.get() or AgentRun()) if ctx is None else run_of(ctx)
         call = _identity_of(cache_key, run)
         if isinstance(operation_id, ModelRequestId | ToolsetCallToolId):
             require_internal(ctx is not None, "pydantic-ai-slim", "the RunContext in the key of an operation")
-        if hasattr(operation_id, "model_id"):  # a deploy may change the model
-            plain = name.removesuffix(f".{operation_id.model_id}")
-            name = name_without_suffix(plain, name[len(plain) :], call, _NOT_REQUESTS)
+        # Pydantic AI appends the model's id to the name. Drop it, because a deploy may change the model. The name keeps
+        # an id only to match a step that a release up to 0.2.0 recorded.
+        if hasattr(operation_id, "model_id"):
+            base_name = name.removesuffix(f".{operation_id.model_id}")
+            name = name_without_suffix(base_name, name[len(base_name) :], call, _NOT_REQUESTS)
         if isinstance(operation_id, ModelRequestId):
             require_internal(hasattr(operation_id, "model_id"), "pydantic-ai-slim", "ModelRequestId.model_id")
 
@@ -114,15 +142,18 @@ class Steps(CallableOperationBackend[StepSettings]):
                 answer: Any = await body()
                 return answer | {_FORMAT: 1}
 
-            deps = run.deps if operation_id.streaming else None  # a handler of its events runs in the step
+            # In a streaming request, the user's event handler runs inside the step, and may change `deps`.
+            deps = run.deps if operation_id.streaming else None
             recorded = record_of(name, call) if run.transcript.stream else None
-            drafts = run.transcript.unsettled[:]
+            drafts_before = run.transcript.unsettled[:]
             answer = dict(await _step(name, call, ask, config, deps))
-            if recorded is not None and run.transcript.unsettled == drafts:
+            # If no draft was added, the step was replayed, and the transcript needs a draft for what the earlier pass
+            # streamed.
+            if recorded is not None and run.transcript.unsettled == drafts_before:
                 run.transcript.replayed(recorded)
             run.model_step, run.is_from_release = name, answer.pop(_FORMAT, None) is None
             return answer
-        # Pydantic AI itself stores the usage of a capability's operation.
+        # Other operations need no `ContextChanges`: Pydantic AI itself stores the usage of a capability's operation.
         if ctx is None or not isinstance(operation_id, ToolsetCallToolId):
             config = _settings_of_other(operation_id, config)
             return await _step(name, call, body, config, run.deps, content=run.label if ctx is None else None)
@@ -145,43 +176,59 @@ class Steps(CallableOperationBackend[StepSettings]):
         user_call: UserCall,
         arguments: Any = None,
     ) -> Any:
-        """Make a step of a function for which Pydantic AI has no durable operation.
+        """Call a function for which Pydantic AI has no durable operation as a step, and return its result.
 
-        Such a function cannot opt out with ``durable=False``. If it turns out that it cannot be a step, its step says
-        so, and it runs as code of the workflow in each pass.
+        Such a function cannot opt out with ``durable=False``, so it may turn out to be unfit for a step: it uses the
+        workflow's context, runs an agent that may need approvals, or returns something that cannot be stored. The step
+        then records that fact, and the function runs as hosted code in every pass, with a warning.
+
+        Args:
+            ctx: the context of the call.
+            name: the name of the tool or output function.
+            body: makes the call.
+            settings: the step's options, or None to look them up by `name`.
+            user_call: describes the call, for the key of a limit.
+            arguments: the tool's arguments. A further try with other arguments may get another idempotency key.
         """
         run = run_of(ctx)
-        step, call = f"{self._agent}.{name}", [[run.label, ctx.tool_call_id]]
-        if run.ran_without_step(step, call):
-            warn(f"{step} runs again at each replay of this run, because an earlier release did not store its result")
+        step_name, call = f"{self._agent}.{name}", [[run.label, ctx.tool_call_id]]
+        if run.ran_without_step(step_name, call):
+            warn(
+                f"{step_name} runs again at each replay of this run, because an earlier release did not store its result"
+            )
             return await body()
-        attempt, changes = _FunctionCall(body), ContextChanges(ctx, with_messages=True)
+        function_call, changes = _FunctionCall(body), ContextChanges(ctx, with_messages=True)
         settings = with_declared(settings or self._settings(name), user_call.function)
-        stored = await _tool_step(ctx, step, call, attempt.outcome, settings, changes, arguments, user_call)
+        stored = await _tool_step(ctx, step_name, call, function_call.outcome, settings, changes, arguments, user_call)
         if "signal" in stored:
             raise _SIGNALS[stored["signal"]](**load_tagged(stored["arguments"]))
         if "result" in stored:
             return load_tagged(stored["result"])
         refuse_limit(name, settings.get("limit"), stored["not_a_step"])
-        warn(f"{step} runs again at each replay, because {stored['not_a_step']}; put its effects in a tool")
-        if attempt.unstorable:
-            return attempt.unstorable[0]
+        warn(f"{step_name} runs again at each replay, because {stored['not_a_step']}; put its effects in a tool")
+        # The function has just returned in this pass, so do not call it a second time.
+        if function_call.unstorable:
+            return function_call.unstorable[0]
 
         async def again() -> Any:
             return await body()
 
-        return await current_context().host(again(), key=f"{run.label} {ctx.tool_call_id} {step}")
+        return await current_context().host(again(), key=f"{run.label} {ctx.tool_call_id} {step_name}")
 
     def execution_attempt(self) -> int:
         return current_step().attempt
 
 
 def _part_of(key: tuple[object, ...], *kinds: type) -> Any:
+    """Return the first item of an operation's cache key that has one of the given types, or None."""
     return next((part for part in key if isinstance(part, kinds)), None)
 
 
 def _identity_of(key: tuple[object, ...], run: AgentRun) -> list[list[Any]]:
-    """Return what identifies an operation. The rest of its key has messages, whose times are others on replay."""
+    """Return the call value that identifies an operation's step.
+
+    The rest of the cache key is omitted because it contains messages, whose timestamps differ on replay.
+    """
     return [
         [run.label, part.tool_call_id] if isinstance(part, RunContext) else [part.method, part.path]
         for part in key
@@ -190,17 +237,25 @@ def _identity_of(key: tuple[object, ...], run: AgentRun) -> list[list[Any]]:
 
 
 def _settings_of_other(operation_id: DurableOperationId, settings: StepSettings) -> StepSettings:
-    """Return the options of another operation. Listing tools and validating arguments do not count for a limit."""
-    own = StepSettings(**settings)
+    """Return the step options for an operation that is neither a model request nor a tool call.
+
+    Only a model's operations keep their limit. Listing tools or validating arguments must not count toward a tool's
+    limit.
+    """
+    adjusted = StepSettings(**settings)
     if not hasattr(operation_id, "model_id"):
-        own.pop("limit", None)
-    return own
+        adjusted.pop("limit", None)
+    return adjusted
 
 
 def _user_call(
     ctx: RunContext[Any], tool: ToolsetTool[Any] | ToolDefinition | None, arguments: dict[str, Any] | None
 ) -> UserCall:
-    """Describe the call of a tool. Pydantic AI has validated the arguments of a function, but not of an MCP tool."""
+    """Describe a tool call, so that a limit can compute its key from the arguments.
+
+    Pydantic AI has already validated the arguments of a Python function. For other tools, such as MCP tools, it has
+    not, so the description includes their schema.
+    """
     definition: Any = getattr(tool, "tool_def", tool)
     function_schema = getattr(getattr(tool, "call_func", None), "__self__", None)
     function = getattr(function_schema, "function", None)
@@ -209,10 +264,13 @@ def _user_call(
 
 
 class ToolGuards(Guards):
-    """The capabilities and wrapping toolsets around a call.
+    """One passage of a tool call through the capabilities and wrapping toolsets around it.
+
+    `Outermost` creates it, and each step that the guards let through counts as a try. After an approval, the call makes
+    a second passage, which is recorded under the stage ``approved``.
 
     Attributes:
-        ctx: of the call.
+        ctx: the context of the call.
     """
 
     signals = (*_SIGNALS.values(), SkipToolExecution, ToolFailedError, ToolRetryError)
@@ -221,22 +279,38 @@ class ToolGuards(Guards):
         super().__init__(record, ctx.tool_name or "", "approved" * ctx.tool_call_approved)
         self.ctx, self._args = ctx, args
         self._checked: tuple[Any, int] = None, 0
+        """The arguments at the previous call of `repeats`, and the number of tries that had been made by then."""
 
     def repeats(self, arguments: Any) -> bool:
-        """Whether the policy has just allowed a try with these arguments. Release 0.3.0 asked about each."""
-        (earlier, tries), self._checked = self._checked, (arguments, len(self._tries))
-        return earlier == arguments and tries < len(self._tries) and not self.record.is_asked_again
+        """Return whether this try repeats one that the policy has allowed, so that no new decision is needed.
+
+        That is so if the previous check had the same arguments and was followed by a try. Release 0.3.0 asked about
+        every try, so the result is False for the tries that it made.
+        """
+        (earlier_arguments, earlier_try_count), self._checked = self._checked, (arguments, len(self._tries))
+        return (
+            earlier_arguments == arguments and earlier_try_count < len(self._tries) and not self.record.is_asked_again
+        )
 
     async def replay(self, label: str, answer: Any) -> None:
-        async def block() -> None:  # for an interrupted step that a person retries
+        """Replay a recorded try that the guards did not make in this pass, without executing the tool.
+
+        `label` is the name of the try's step, or ``hosted`` for a tool with ``durable=False``. Such a tool is called
+        again, but only if its passage had ended, so that all its steps are replayed.
+        """
+
+        # This body runs only if the recorded step has no outcome, as when a person retries an interrupted step.
+        async def block() -> None:
             warn_of_objection(self.tool)
             raise ToolFailed(BLOCKED)
 
         ctx = self.ctx
-        if label == "hosted" and self._end is not None and ctx.tool_manager is not None:  # all its steps have ended
+        # `_end` is the recorded end of the passage. If it exists, all steps inside the tool have ended.
+        if label == "hosted" and self._end is not None and ctx.tool_manager is not None:
             tool, key = (ctx.tool_manager.tools or {})[self.tool], f"{run_of(ctx).label} {ctx.tool_call_id}"
             run = partial(ctx.tool_manager.toolset.call_tool, self.tool, self._args, ctx, tool)
             await self.make_try(label, lambda: current_context().host(run(), key=key), self.dump)
+            # Pydantic AI does not see this try, so count it as the first pass did.
             ctx.usage.tool_calls += 1
         elif step_records(label, call := [[run_of(ctx).label, ctx.tool_call_id]]):
             stored = await _tool_step(ctx, label, call, block, {}, ContextChanges(ctx))
@@ -247,10 +321,11 @@ tool_guards: ContextVar[ToolGuards | None] = ContextVar("osprotocol_pydantic_ai_
 
 
 def guards_of(ctx: RunContext[Any]) -> ToolGuards | None:
-    """Those of the call that a context belongs to."""
-    found = tool_guards.get()
-    is_own = found is not None and (found.ctx.run_id, found.ctx.tool_call_id) == (ctx.run_id, ctx.tool_call_id)
-    return found if is_own else None
+    """Return the guards of the tool call that a context belongs to, or None if `Outermost` has created none."""
+    guards = tool_guards.get()
+    # A nested call, such as one by an inner agent, inherits the outer call's variable.
+    is_own = guards is not None and (guards.ctx.run_id, guards.ctx.tool_call_id) == (ctx.run_id, ctx.tool_call_id)
+    return guards if is_own else None
 
 
 async def _tool_step(
@@ -263,28 +338,35 @@ async def _tool_step(
     arguments: Any = None,
     user_call: UserCall | None = None,
 ) -> Any:
-    """One try of a call."""
+    """Execute or replay one try of a tool call as a step, and return the stored result.
+
+    If the call has guards, the try is noted in the call's record, and shares the idempotency key of earlier tries.
+    """
     run, guards = run_of(ctx), guards_of(ctx)
     if guards is None:
         return await _step(name, call, body, settings, run.deps, changes, user_call=user_call)
-    enter = guards.next_key(name, to_jsonable_python(arguments, serialize_unknown=True, bytes_mode="base64"))
+    assign_key = guards.next_key(name, to_jsonable_python(arguments, serialize_unknown=True, bytes_mode="base64"))
 
     async def keyed() -> Any:
-        enter()
+        assign_key()
         return await body()
 
     step = partial(_step, name, call, keyed, settings, run.deps, changes, user_call=user_call)
-    stored = await guards.make_try(name, step, lambda one: one.get("result", one) if isinstance(one, dict) else one)
+    # The last argument extracts the tool's own result, to be compared with the guards' answer.
+    stored = await guards.make_try(
+        name, step, lambda outcome: outcome.get("result", outcome) if isinstance(outcome, dict) else outcome
+    )
+    # Old releases only: a step that stored no key was made by 0.3.0 or earlier, where the step streamed its own result.
     if guards.record.key is None and isinstance(stored, dict) and stored.get("kind") in _RETURNS:
         run.transcript.skip_result(ctx.tool_call_id)
     return stored
 
 
 class _FunctionCall:
-    """What the step of `Steps.call_function` does.
+    """The body of the step that `Steps.call_function` makes.
 
     Attributes:
-        unstorable: has the result, if that cannot be stored.
+        unstorable: holds the function's result if it could not be stored. A list, since the result may be any value.
     """
 
     def __init__(self, body: Callable[[], Awaitable[Any]]) -> None:
@@ -292,21 +374,31 @@ class _FunctionCall:
         self.unstorable: list[Any] = []
 
     async def outcome(self) -> dict[str, Any]:
-        """What is stored."""
+        """Call the function, and return the JSON data for the step to store.
+
+        The data has one of three forms:
+
+        - ``{"result": ...}``: the function returned.
+        - ``{"signal": ..., "arguments": ...}``: it raised one of `_SIGNALS`.
+        - ``{"not_a_step": reason}``: it cannot be a step.
+        """
         result: Any = None
         delegates: list[str] = []
         _asking_delegates.set(delegates)
         try:
+            # This scope makes Pydantic AI run nested durable operations directly, instead of as further steps.
             with durable_unit_scope():
                 result = await self._body()
         except (WrongTaskError, NoClientError):
             return {"not_a_step": "it uses the context of the workflow"}
         except Exception as error:
-            signal = error.__cause__ if isinstance(error, ToolRetryError) else error  # wrapped for text output
+            # For a text output, Pydantic AI wraps the signal in a `ToolRetryError`.
+            signal = error.__cause__ if isinstance(error, ToolRetryError) else error
             if not delegates and isinstance(signal, tuple(_SIGNALS.values())):
                 return _dump_signal(signal)
             if not delegates:
                 raise
+        # An inner agent has called `leave_function_step`. That counts even if the function has caught the error.
         if delegates:
             return {"not_a_step": f"it runs agent {delegates[0]!r}, which may ask people"}
         try:
@@ -317,10 +409,12 @@ class _FunctionCall:
 
 
 def leave_function_step(agent: str) -> None:
-    """An agent may have to ask people, which it cannot in a step.
+    """Abort the enclosing step of `Steps.call_function`, if there is one, because `agent` may need approvals.
+
+    A step cannot wait for people. The function is then run again outside a step.
 
     Raises:
-        UserError: it runs in a step of `Steps.call_function`, which takes this as its cue.
+        UserError: the agent runs in such a step.
     """
     if (delegates := _asking_delegates.get()) is not None:
         delegates.append(agent)
@@ -328,6 +422,7 @@ def leave_function_step(agent: str) -> None:
 
 
 def _dump_signal(signal: object) -> dict[str, Any]:
+    """Return one of `_SIGNALS` as JSON data, from which `Steps.call_function` raises it again."""
     name = next(name for name, kind in _SIGNALS.items() if isinstance(signal, kind))
     arguments = {key: value for key, value in vars(signal).items() if key in ("message", "metadata", "kind")}
     return {"signal": name, "arguments": dump_tagged(arguments)}
@@ -343,12 +438,16 @@ async def _step(
     content: object = None,
     user_call: UserCall | None = None,
 ) -> Any:
-    """A step whose changes to `deps`, and to the rest of a tool's context, are there after a replay too."""
-    is_new = False
+    """Execute or replay `body` as a step, and return its result.
+
+    Changes to `deps` are repeated on replay. With `changes`, so are those to the rest of the `RunContext`. See
+    `as_step` for the other arguments.
+    """
+    was_executed = False
 
     async def make() -> object:
-        nonlocal is_new
-        is_new = True
+        nonlocal was_executed
+        was_executed = True
         return await (body() if changes is None else changes.record(body))
 
     shared = None if deps is None else {"deps": deps}
@@ -366,12 +465,16 @@ async def _step(
     try:
         return await (step if changes is None else changes.restore(step))
     finally:
-        record_durable_unit(executed=is_new)
+        # Pydantic AI uses this to keep replayed work out of its traces and metrics.
+        record_durable_unit(executed=was_executed)
 
 
 @dataclass
 class InSteps(WrapperToolset[Any]):
-    """A toolset that Pydantic AI does not make durable: one of the user's own class, or one given to a single run."""
+    """Makes steps of the tool calls of a toolset that Pydantic AI does not make durable itself.
+
+    That applies to a user's own toolset class, and to a toolset that is passed to a single run.
+    """
 
     steps: Steps
 
@@ -388,7 +491,7 @@ class InSteps(WrapperToolset[Any]):
 
 
 class _Names(JournalOperationNamer):
-    """Names that people read in lists of steps."""
+    """Shortens Pydantic AI's operation names to readable step names, such as ``AGENT.model`` and ``AGENT.TOOL``."""
 
     def __init__(self, agent: str) -> None:
         super().__init__(agent)
@@ -405,7 +508,10 @@ class _Names(JournalOperationNamer):
 
 
 class Messages(ExternalEventWaiter):
-    """Waits for answers from outside, which come as messages: ``await client.send(NAME, answer, key=TOKEN)``."""
+    """Implements Pydantic AI's waits for external events with messages: ``await client.send(NAME, answer, key=TOKEN)``.
+
+    `run` is the label of the agent's run, which makes the tokens unique and the same in every pass.
+    """
 
     def __init__(self, agent: str, run: str) -> None:
         self._agent = agent
@@ -415,6 +521,7 @@ class Messages(ExternalEventWaiter):
     async def wait(
         self, name: str, *, ask: Callable[[str], Awaitable[JsonValue]], timeout: timedelta | None
     ) -> JsonValue:
+        """Pass a new token to `ask` in a step, and return its answer. If that is None, wait for a message instead."""
         token = f"{self._run}-{next(self._numbers)}"
         answer: JsonValue = await as_step(f"{self._agent}.{name}", token, lambda: ask(token), raises=(Exception,))
         if answer is None:

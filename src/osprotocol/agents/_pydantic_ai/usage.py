@@ -1,4 +1,10 @@
-"""What a step of Pydantic AI uses: it counts for the budget of the run, and for `UsageLimits` again on replay."""
+"""Measures the token usage of a Pydantic AI step, for the run's budget and for replay.
+
+Pydantic AI adds up an agent run's usage in one `RunUsage` object, against which it checks `UsageLimits`. A tool adds to
+that object when it runs a *delegate*, another agent, with ``usage=ctx.usage``. A replay skips the tool, so `metered`
+notes the additions, and `_pydantic_ai/context.py` stores and repeats them. Separately, `spend_response` charges each
+model response to the workflow run's budget.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +27,13 @@ from osprotocol.context import CurrentStep, current_step
 
 @dataclass
 class _Meter:
-    """What one step has added to a usage, and how much of that is in the budget already."""
+    """The usage that one step has added.
+
+    Attributes:
+        usage: the agent run's shared usage object.
+        added: the step's additions to that object, by field name.
+        spent: the usage that `spend_response` has already charged to the budget during this try.
+    """
 
     usage: RunUsage
     added: dict[str, Any]
@@ -30,15 +42,18 @@ class _Meter:
 
 _meter: ContextVar[_Meter | None] = ContextVar("osprotocol_usage_meter", default=None)
 _steps_using: Counter[int] = Counter()
+"""How many running steps meter each usage object, by the object's `id`."""
 
 
 @contextmanager
 def metered(usage: RunUsage, added: dict[str, Any]) -> Iterator[None]:
-    """Note in `added` what the step that runs here adds to a usage, as a delegate with ``usage=ctx.usage`` does.
+    """Accumulate in `added` what the current step adds to `usage`, and charge any uncharged part to the budget.
 
-    Parallel steps and other agents add to the same object meanwhile, and each must see the others for its limits. So
-    neither a copy nor a difference tells whose an addition is: while steps run, the object itself tells.
+    Concurrent steps and other agents add to the same object, and each must see the others' additions for its limits.
+    Neither a copy nor a difference can therefore show which step added what. Instead, while any step is metered, the
+    object's class is swapped for a subclass that reports each change to the current task's meter.
     """
+    # `added` may already hold the usage of earlier tries.
     before, meter = as_usage(added), _Meter(usage, added)
     token = _meter.set(meter)
     _steps_using[id(usage)] += 1
@@ -51,18 +66,24 @@ def metered(usage: RunUsage, added: dict[str, Any]) -> Iterator[None]:
         _steps_using[id(usage)] -= 1
         if not _steps_using[id(usage)]:
             del _steps_using[id(usage)]
+            # Restore the original class, which is the base of the reporting subclass.
             usage.__class__ = type(usage).__mro__[1]
         if added:
             _spend_rest(as_usage(added) - before - meter.spent)
 
 
 def as_usage(added: dict[str, Any]) -> RunUsage:
-    """What `metered` has noted."""
+    """Convert the additions that `metered` has noted to a `RunUsage`."""
     return RunUsage(**added | {"details": dict(added.get("details", {}))})
 
 
 @cache
 def _telling(base: Any) -> Any:
+    """Return a subclass of the usage class `base` that reports changes to the current meter.
+
+    Its instances are copied, pickled and compared as instances of `base`, so that the subclass does not leak.
+    """
+
     def set_attribute(self: RunUsage, name: str, value: Any) -> None:
         meter = _meter.get()
         if meter is not None and meter.usage is self and isinstance(value, int | float | Decimal):
@@ -72,6 +93,7 @@ def _telling(base: Any) -> Any:
     def incr(self: RunUsage, incr_usage: RunUsage | RequestUsage) -> None:
         base.incr(self, incr_usage)
         if (meter := _meter.get()) is not None and meter.usage is self:
+            # `incr` changes the `details` dict in place, which `set_attribute` does not see.
             details = meter.added.setdefault("details", {})
             details.update({name: details.get(name, 0) + more for name, more in incr_usage.details.items()})
 
@@ -92,6 +114,7 @@ def _telling(base: Any) -> Any:
 
 
 def _sees_additions() -> bool:
+    """Return whether `metered` works with the installed Pydantic AI. This is checked on import."""
     added: dict[str, Any] = {}
     with suppress(TypeError, AttributeError), metered(usage := RunUsage(), added):
         usage.incr(RunUsage(requests=1))
@@ -99,10 +122,10 @@ def _sees_additions() -> bool:
 
 
 def spend_response(step: CurrentStep, response: ModelResponse) -> None:
-    """Count an answer of a model for the budget of the run."""
+    """Charge a model response to the budget of the step's run."""
     usage, usd = response.usage, response.usage.cost
     if usd is None:
-        with suppress(LookupError, ValueError):  # `spend` tells that the price is not known
+        with suppress(LookupError, ValueError):  # `spend` warns if the price is unknown.
             usd = response.cost().total_price
     spend(
         step,
@@ -114,12 +137,16 @@ def spend_response(step: CurrentStep, response: ModelResponse) -> None:
         provider=response.provider_name,
         usd=None if usd is None else float(usd),
     )
+    # If this is a delegate's response inside a tool's step, keep `metered` from charging it again.
     if (meter := _meter.get()) is not None:
         meter.spent.incr(RunUsage(input_tokens=usage.input_tokens, output_tokens=usage.output_tokens, cost=usd))
 
 
 def _spend_rest(rest: RunUsage) -> None:
-    """Delegates without `Durable` are seen only in the usage that they share."""
+    """Charge the usage that a step has added but `spend_response` has not seen.
+
+    It comes from delegates without `Durable`, whose requests show only in the shared usage object.
+    """
     if rest.total_tokens > 0:
         usd = None if rest.cost is None else max(float(rest.cost), 0)
         tokens = max(rest.input_tokens, 0), max(rest.output_tokens, 0)

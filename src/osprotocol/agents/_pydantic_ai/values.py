@@ -1,4 +1,9 @@
-"""How the results and errors of Pydantic AI's operations are stored."""
+"""Serializes the results and errors of Pydantic AI's durable operations.
+
+There are two layers. Pydantic AI first converts an operation's result to JSON data with `WithTypes`, which is named in
+`Durable.engine_spec`. The step then stores that data, or an error, with `AsJson`. Together they give hooks and user
+code the same Python types on replay as without `Durable`.
+"""
 
 from __future__ import annotations
 
@@ -19,12 +24,17 @@ _HANDLED = (
     exceptions.UnexpectedModelBehavior,
     exceptions.UserError,
 )
-"""Errors that capabilities and users' code tell apart, for example to ask another model."""
+"""The errors that capabilities and user code catch by type, for example to fall back to another model."""
 _TYPED, _LOSS = "typed_result", "lost_type"
+"""Extra keys in a stored tool result: the result with type tags, and a warning that its type was lost."""
 
 
 class WithTypes(DurabilityCodec):
-    """The JSON of Pydantic AI. Where that turns the result of a tool into something else, its types are stored too."""
+    """Pydantic AI's JSON codec, extended to preserve the Python type of a tool's result.
+
+    Plain JSON would turn a dataclass into a dict, for example. Where JSON changes the result, a copy with type tags is
+    stored too. If that is impossible, only the JSON is kept, and loading it logs a warning.
+    """
 
     def dump(self, tp: Any, value: Any) -> Any:
         result = getattr(value, "result", None) if tp is CallToolResult else None
@@ -32,7 +42,8 @@ class WithTypes(DurabilityCodec):
             return JSON_CODEC.dump(tp, value)
         try:
             data = JSON_CODEC.dump(tp, value)
-        except (PydanticSerializationError, UnicodeDecodeError):  # a hook may still turn it into text
+        # The result has no JSON form, but a hook may still convert it to text. Store only the tagged copy.
+        except (PydanticSerializationError, UnicodeDecodeError):
             return JSON_CODEC.dump(tp, replace(value, result=None)) | {_TYPED: dump_tagged(result)}
         try:
             typed = dump_tagged(result)
@@ -40,6 +51,7 @@ class WithTypes(DurabilityCodec):
             return data | {
                 _LOSS: f"a tool has returned a {type(result).__name__}, of which only the JSON is kept: {error}"
             }
+        # Omit the tagged copy if a round trip through JSON restores an identical result.
         return data if typed == dump_tagged(JSON_CODEC.load(tp, data).result) else data | {_TYPED: typed}
 
     def load(self, tp: Any, payload: Any) -> Any:
@@ -52,7 +64,7 @@ class WithTypes(DurabilityCodec):
 
 
 class AsJson(StepCodec[Any]):
-    """Results are JSON already. Errors of Pydantic AI come back as themselves."""
+    """The codec of the adapter's steps. Results are already JSON, and errors in `_HANDLED` keep their types."""
 
     def dump(self, value: Any) -> Any:
         return value
@@ -61,17 +73,26 @@ class AsJson(StepCodec[Any]):
         return data
 
     def dump_error(self, error: Exception) -> Any:
+        """Return an error of Pydantic AI as JSON data, or None to store any other error in the default way."""
         name = type(error).__name__
         if not isinstance(error, _HANDLED) or not hasattr(exceptions, name):
             return None
-        facts = {key: value for key, value in vars(error).items() if not key.startswith("_")}
-        told = {"type": name, "http": isinstance(error, exceptions.ModelHTTPError), "args": error.args, "facts": facts}
-        return to_jsonable_python(told, fallback=str)
+        attributes = {key: value for key, value in vars(error).items() if not key.startswith("_")}
+        stored = {
+            "type": name,
+            "http": isinstance(error, exceptions.ModelHTTPError),
+            "args": error.args,
+            "facts": attributes,
+        }
+        return to_jsonable_python(stored, fallback=str)
 
     def load_error(self, data: Any) -> Exception:
-        kind = getattr(exceptions, data["type"])
-        if data["http"] and not issubclass(kind, exceptions.ModelHTTPError):  # told by the name of its category
-            kind = type(exceptions.ModelHTTPError.for_category(kind, status_code=0, model_name=""))
-        error: Exception = kind.__new__(kind, *data["args"])
+        error_class = getattr(exceptions, data["type"])
+        # An HTTP error in a category, such as rate limits, has a combined class that is stored under the category's
+        # name. Let Pydantic AI find that class again.
+        if data["http"] and not issubclass(error_class, exceptions.ModelHTTPError):
+            error_class = type(exceptions.ModelHTTPError.for_category(error_class, status_code=0, model_name=""))
+        # Bypass `__init__`, whose parameters differ between the error classes.
+        error: Exception = error_class.__new__(error_class, *data["args"])
         error.__dict__.update(data["facts"])
         return error

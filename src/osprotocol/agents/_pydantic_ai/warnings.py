@@ -1,7 +1,11 @@
-"""Warns of a Pydantic AI agent that runs in `ctx.host` without `Durable`, or with an event handler for one run.
+"""Warns of two ways of running a Pydantic AI agent in `ctx.host` that a replay would repeat.
 
-Pydantic AI has no hook for all agents. But each run creates a task, and its `RunContext` is on the stack then. Nor does
-it show the handler to capabilities, so that is found on the stack too.
+The first is an agent without `Durable`. Pydantic AI has no hook for all agents, but each agent run creates an asyncio
+task, and its `RunContext` is on the stack at that moment. Importing this module registers a check for such tasks.
+
+The second is an `event_stream_handler` that is passed to a single run. Capabilities cannot see that handler, so it is
+found on the stack too. If a release of Pydantic AI changes these frames, the warnings are lost, and nothing else is
+affected.
 """
 
 from __future__ import annotations
@@ -17,9 +21,10 @@ from osprotocol.agents._hosted import warn
 
 
 def warn_of_run_handler(agent_name: str) -> None:
-    """Warn if the `run` or `run_stream` that awaits the caller was given an `event_stream_handler`."""
+    """Warn if the enclosing ``agent.run`` or ``agent.run_stream`` was given an `event_stream_handler`."""
     handler = _handler_on_stack()
-    is_internal = getattr(handler, "__module__", None) == AbstractAgent.__module__  # that of `run_stream_events`
+    # `run_stream_events` passes a handler of Pydantic AI's own, which needs no warning.
+    is_internal = getattr(handler, "__module__", None) == AbstractAgent.__module__
     if handler is not None and not is_internal:
         problem = "gets each response only once it is stored, and all events again at each replay"
         advice = "pass it as Durable(event_stream_handler=...) instead"
@@ -27,6 +32,7 @@ def warn_of_run_handler(agent_name: str) -> None:
 
 
 def _handler_on_stack() -> object:
+    """Return the `event_stream_handler` of the nearest agent method on the stack, or None if there is none."""
     frame = inspect.currentframe()
     while frame is not None:
         is_agent_method = frame.f_globals.get("__name__") == AbstractAgent.__module__
@@ -37,6 +43,11 @@ def _handler_on_stack() -> object:
 
 
 def _notice(module: str) -> None:
+    """Warn if a new task belongs to an agent run that has no durability capability.
+
+    `module` is the name of the module that created the task. The nearest `RunContext` in that module's frames is
+    checked.
+    """
     frame = inspect.currentframe() if module == Agent.__module__ else None
     while frame is not None:
         for ctx in frame.f_locals.values() if frame.f_globals.get("__name__") == module else ():
