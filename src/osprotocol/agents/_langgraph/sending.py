@@ -1,4 +1,12 @@
-"""Sends what the models and nodes of a graph say to the run's stream."""
+"""Streams the messages of a graph's models and nodes to the readers of the run.
+
+A model's text is streamed at once as a *draft*. A later node, such as a guardrail, may change or remove the message,
+and the draft is then replaced. Tool results are instead held back until such *filters* have seen them, which is when a
+model reads them or the graph ends. An *answer* is an `AIMessage`.
+
+One `GraphTranscript` serves a whole call of a graph, and one `Sender` each execution of a node. `agents/_transcript.py`
+has the part that all adapters share.
+"""
 
 from __future__ import annotations
 
@@ -28,21 +36,22 @@ from osprotocol.agents._usage import has_budget
 
 
 def call_of(call: Any) -> ModelToolCall:
-    """A call in the form that all adapters share."""
+    """Convert a LangChain tool call to the form that all adapters share."""
     return ModelToolCall(call.get("id"), call["name"], call["args"])
 
 
 def said_in(message: BaseMessage) -> Said:
-    """What the stream shows of a message."""
+    """Return the text and the tool calls of a message, which is what the stream shows of it."""
     return Said(str(message.text), [*map(call_of, getattr(message, "tool_calls", ()))])
 
 
 class GraphTranscript(Transcript):
-    """That of one call of a graph, whose later nodes may change any message.
+    """The transcript of one call of a graph, in which later nodes may change any message.
 
     Attributes:
-        by_id: the draft of each message that a model or a node has returned.
-        results: those that nodes have returned, and that later nodes may still filter.
+        by_id: the draft of each answer that a model or node has returned, by message id.
+        results: the tool results that nodes have returned, and that are held back for filters.
+        _finished: the results of finished tool calls, which are sent only if the graph stops before their node returns.
     """
 
     def __init__(self, stream: Stream = False) -> None:
@@ -52,51 +61,62 @@ class GraphTranscript(Transcript):
         self._finished: list[ToolMessage] = []
 
     def note_finished(self, result: Any) -> None:
-        """Note the result of a call whose node may not get to return it."""
-        self._finished += [one for one in messages_in(result) if isinstance(one, ToolMessage) and self.stream]
+        """Remember the result of a finished tool call, in case its node never returns."""
+        self._finished += [
+            message for message in messages_in(result) if isinstance(message, ToolMessage) and self.stream
+        ]
 
     def stop(self) -> None:
-        """Send what there is, since the graph was cancelled or has failed."""
+        """Send every known tool result, because the graph was cancelled or has failed."""
         self.results += self._finished
         self.flush()
 
     def add_result(self, result: ToolMessage, ref: tuple[str, str]) -> None:
-        """Hold a result back until the filters have seen it."""
+        """Hold back a tool result until the filters have seen it. See `Sender.settle` for `ref`."""
         self.expect(ModelToolCall(result.tool_call_id, result.name or "", {}), ref)
         self.results.append(result)
 
     def replace_results(self, messages: Iterable[BaseMessage]) -> None:
-        """Take in what a filter has made of the results that are held back."""
+        """Replace held-back results with a filter's versions of them, matched by tool call id."""
         by_call = {message.tool_call_id: message for message in messages if isinstance(message, ToolMessage)}
         self.results = [by_call.get(result.tool_call_id, result) for result in self.results]
 
     def send_as_read(self, read: list[ToolMessage]) -> None:
-        """Send results as a model gets them. Held back longer, they would answer its next calls with the same ids."""
+        """Send the tool results that a model is about to read, in the form in which it reads them.
+
+        If they were held back longer, they could be matched to the model's next calls, which may reuse the same ids.
+        """
         ids = {result.tool_call_id for result in read}
         self.results = [result for result in self.results if result.tool_call_id not in ids]
         self.send_results((result.tool_call_id, result.content) for result in read)
 
     def skip_results(self) -> None:
-        """Do not send the results."""
+        """Drop the held-back results without sending them, and treat their calls as answered."""
         while self.results:
             self.skip_result(self.results.pop().tool_call_id)
 
     def flush(self) -> None:
-        """Send the results, since no filter is left."""
+        """Send the held-back results, once no filter can change them anymore."""
         results, self.results, self._finished = self.results, [], []
-        self.send_results((one.tool_call_id, one.content) for one in results)
+        self.send_results((result.tool_call_id, result.content) for result in results)
 
 
 class Sender(BaseCallbackHandler):
-    """Sends for one execution of a node.
+    """Streams the model output of one execution of a node, and reconciles the stream with the node's result.
+
+    LangChain calls the ``on_*`` methods while this handler is in the variable `sender`. The caller then calls `settle`
+    when the node returns, or `withdraw` when it fails.
 
     Args:
-        transcript: of the graph.
-        state: that the node gets.
-        is_step: whether the node is one, so that all models in it are streamed.
+        transcript: the transcript of the graph.
+        state: the node's input, which shows the messages that existed before.
+        is_step: whether the whole node is a step, in which case every model in it is streamed.
 
     Attributes:
-        drafts: those of the node's models.
+        drafts: the drafts of the node's models that have not been matched to a returned message.
+        _earlier: the messages in the node's input.
+        _depth: how deeply the node's graph is nested.
+        _by_run: the draft of each model call, by LangChain's run id.
     """
 
     run_inline = True
@@ -106,30 +126,38 @@ class Sender(BaseCallbackHandler):
         self.drafts: list[Draft] = []
         self._earlier, self._depth = [*messages_in(state)], _depth()
         self._by_run: dict[UUID, Draft] = {}
-        # Models write piece by piece while a handler has these two methods.
+        # LangChain makes a model stream its tokens only if a handler has these two methods.
         self.tap_output_aiter: Any = _untapped
         self.tap_output_iter: Any = _untapped
 
     @property
     def ignore_llm(self) -> bool:
-        """As in LangGraph's own stream, a graph that a tool calls is silent. A filter may hide its result."""
+        """Whether LangChain should withhold a model's events, which is so in a graph that a tool calls.
+
+        LangGraph's own stream omits such a graph too, and a filter may still hide the tool's result.
+        """
         return self.is_step and model_call.get() is not None and _depth() > self._depth
 
     def on_chat_model_start(self, serialized: Any, messages: Any, **kwargs: Any) -> None:
-        self._keep_usage(serialized or {}, kwargs.get("invocation_params") or {})  # a silent model streams too
+        # This comes first, because this handler makes even an ignored model stream.
+        self._keep_usage(serialized or {}, kwargs.get("invocation_params") or {})
         if self.ignore_llm:
             return
-        newest = [*takewhile(lambda one: not isinstance(one, AIMessage), reversed(messages[0]))][::-1]
+        # `messages[0]` is the prompt. Take its messages after the last answer, which include the new tool results.
+        newest = [*takewhile(lambda message: not isinstance(message, AIMessage), reversed(messages[0]))][::-1]
         self.transcript.send_as_read([message for message in newest if isinstance(message, ToolMessage)])
 
     def _keep_usage(self, serialized: dict[str, Any], options: dict[str, Any]) -> None:
+        """Stop forcing the model to stream if the run has a budget and the stream would not report its tokens."""
         if has_budget() and would_lose_usage(serialized, options):
-            # The node holds the model, and a callback cannot change its request. A whole response has its usage.
+            # The user's code owns the model, and a callback cannot change its request to ask for usage. A response that
+            # is not streamed always reports its usage.
             self.tap_output_aiter = self.tap_output_iter = None
             problem = f"model {options.get('model')!r} is not made to stream, because the budget would miss its tokens"
             warn(f"{problem}; create it with stream_usage=True", in_steps=True)
 
     def _draft(self, run_id: UUID) -> Draft:
+        """Return the draft of a model call, creating it on first use. The draft is withdrawn if the call times out."""
         if run_id not in self._by_run:
             self._by_run[run_id] = self.transcript.draft(into=self.drafts)
             on_call_timeout(partial(self.transcript.fail, self._by_run[run_id]))
@@ -141,6 +169,7 @@ class Sender(BaseCallbackHandler):
 
     def on_llm_end(self, response: LLMResult, *, run_id: UUID, tags: Any = None, **kwargs: Any) -> None:
         draft = self._draft(run_id)
+        # Show the first candidate of each response, unless the model has LangGraph's tag against streaming.
         for first, *_ in () if TAG_NOSTREAM in (tags or ()) else filter(None, response.generations):
             self.transcript.revise(draft, said_in(getattr(first, "message", None) or AIMessage(first.text)))
 
@@ -149,23 +178,24 @@ class Sender(BaseCallbackHandler):
             self.transcript.fail(self._by_run[run_id])
 
     def settle(self, update: Any, ref: tuple[str, str], *, is_sent: bool = False) -> None:
-        """Make the stream agree with what the node has returned, or has changed in place.
+        """Make the stream match the messages that the node has returned or has changed in place.
 
         Args:
-            update: what it has returned.
-            ref: the name and key for a message that no step has written.
-            is_sent: an earlier pass has sent it all.
+            update: the node's result.
+            ref: the step name and position under which to send a message that no step has streamed. A running step uses
+                its own instead.
+            is_sent: whether an earlier pass has already sent everything, so that only the transcript needs updating.
         """
         returned = [*messages_in(update)]
-        received = {_identity_of(message) for message in self._earlier}
+        received_ids = {_identity_of(message) for message in self._earlier}
         self._revise_answers(returned, is_sent=is_sent)
         self._remove_answers(returned, is_sent=is_sent)
-        self.transcript.replace_results(message for message in returned if message.id in received)
-        added = [message for message in returned if _identity_of(message) not in received]
+        self.transcript.replace_results(message for message in returned if message.id in received_ids)
+        added = [message for message in returned if _identity_of(message) not in received_ids]
         self._add_messages(added, ref, is_sent=is_sent)
 
     def _revise_answers(self, returned: list[BaseMessage], *, is_sent: bool) -> None:
-        """Update the answers that the stream has: those returned, and the newest, which may have changed in place."""
+        """Revise the drafts of the returned answers, and of the newest earlier one, which may have changed in place."""
         drafts = self.transcript.by_id
         answers = _answers_in(self._earlier)[-1:] + _answers_in(returned)
         latest_by_id = {answer.id: answer for answer in answers if answer.id in drafts}
@@ -173,6 +203,7 @@ class Sender(BaseCallbackHandler):
             self.transcript.revise(drafts[answer.id], said_in(answer), is_sent=is_sent)
 
     def _remove_answers(self, returned: list[BaseMessage], *, is_sent: bool) -> None:
+        """Withdraw the newest message from the stream if the node has returned a `RemoveMessage` for it."""
         drafts = self.transcript.by_id
         for message in returned:
             is_taken_back = isinstance(message, RemoveMessage) and self._is_newest(message.id)
@@ -180,6 +211,7 @@ class Sender(BaseCallbackHandler):
                 self.transcript.revise(drafts.pop(message.id), Said(), is_sent=is_sent)
 
     def _add_messages(self, added: list[BaseMessage], ref: tuple[str, str], *, is_sent: bool) -> None:
+        """Show the new answers among the added messages, and hold back the new tool results."""
         new = [message for message in added if message.id not in self.transcript.by_id]
         for message in new:
             if isinstance(message, AIMessage):
@@ -187,26 +219,34 @@ class Sender(BaseCallbackHandler):
             elif isinstance(message, ToolMessage):
                 self.transcript.add_result(message, ref)
         if _answers_in(new):
-            self.withdraw()  # the node has chosen among its drafts
+            self.withdraw()  # The node has returned its answers, so any other drafts were discarded.
 
     def _is_newest(self, id: str | None) -> bool:
-        """Older messages are removed to shorten the prompt, and not to take them back."""
+        """Return whether a message is the last of the node's input.
+
+        Removing an older message only shortens the prompt, and does not take that message back.
+        """
         return bool(self._earlier) and self._earlier[-1].id == id
 
     def _add_answer(self, message: AIMessage, ref: tuple[str, str], *, is_sent: bool) -> None:
+        """Show a new answer, reusing a draft with the same content, or else the last draft, or else a new one."""
         transcript, said = self.transcript, said_in(message)
+        # Results go before the answer that follows them. On replay, they have been sent already.
         if is_sent:
             transcript.skip_results()
         transcript.flush()
-        equal = [one for one in self.drafts if one.shows(said)]
-        draft = next(iter(equal or self.drafts[-1:]), None) or transcript.draft(ref, self.drafts)
+        equal_drafts = [draft for draft in self.drafts if draft.shows(said)]
+        draft = next(iter(equal_drafts or self.drafts[-1:]), None) or transcript.draft(ref, self.drafts)
         self.drafts.remove(draft)
         transcript.revise(draft, said, is_sent=is_sent)
         if message.id is not None:
             transcript.by_id[message.id] = draft
 
     def withdraw(self, *, with_last: bool = False) -> None:
-        """Withdraw what the node's models have said and the conversation has not got, and a rejected message."""
+        """Withdraw the drafts that did not become part of the conversation.
+
+        With `with_last`, also withdraw the last message of the node's input, which the node has rejected by raising.
+        """
         if with_last and self._earlier and self._earlier[-1].id in self.transcript.by_id:
             self.drafts.append(self.transcript.by_id.pop(self._earlier[-1].id))
         while self.drafts:
@@ -226,13 +266,16 @@ def _answers_in(messages: list[BaseMessage]) -> list[AIMessage]:
 
 
 def _depth() -> int:
-    """How many graphs enclose the one whose task runs here."""
+    """Return how many graphs enclose the graph of the current task. A namespace has one ``|`` for each."""
     config = var_child_runnable_config.get() or {}
     return str(config.get("metadata", {}).get("langgraph_checkpoint_ns")).count("|")
 
 
 def messages_in(value: Any, depth: int = 4) -> Iterator[BaseMessage]:
-    """The messages in a state, or in what a tool or a node returns."""
+    """Yield the messages in a state or in the result of a tool or node, searching `depth` levels of containers.
+
+    Dicts in OpenAI's format are converted if their role is ``tool`` or ``assistant``.
+    """
     value = value.update if isinstance(value, Command) else value
     if isinstance(value, BaseMessage):
         yield value
@@ -241,11 +284,12 @@ def messages_in(value: Any, depth: int = 4) -> Iterator[BaseMessage]:
     elif isinstance(value, dict) and value.get("role") == "assistant" and isinstance(value.get("content"), str):
         yield AIMessage(value["content"], id=value.get("id"))
     elif isinstance(value, dict | list | tuple) and depth:
-        for one in value.values() if isinstance(value, dict) else value:
-            yield from messages_in(one, depth - 1)
+        for element in value.values() if isinstance(value, dict) else value:
+            yield from messages_in(element, depth - 1)
 
 
 node_sender: ContextVar[Sender | None] = ContextVar("osprotocol_langchain_node_sender", default=None)
-"""That of the agent's node that runs here. It listens only to models that are to stream."""
+"""The sender of the agent node that is running. It gets events only from models that are set to stream."""
 sender: ContextVar[Sender | None] = ContextVar("osprotocol_langchain_sender", default=None)
+"""The sender that LangChain adds to the callbacks of everything that starts in this context."""
 register_configure_hook(sender, inheritable=False)

@@ -1,7 +1,11 @@
-"""Stops a node or tool that runs again after an answer, and no longer asks the question.
+"""Stops a node or tool that is executed again after an answer, but no longer asks the question.
 
-Its code is one step, so only two things show that it has passed its ``interrupt()``: it gets further than before in
-calling tools and reading idempotency keys, or it ends.
+LangGraph resumes an ``interrupt()`` by executing the node again from its start. If a deploy has removed the call in the
+meantime, the node would ignore the person's answer, and might for example make a payment that was rejected.
+
+The node is a single step, so only two signs show that it has passed the point where it asked: it has more *effects*
+(calls of tools and reads of idempotency keys) than when it was interrupted, or it ends. The run then needs attention,
+and a person decides whether it continues.
 """
 
 from __future__ import annotations
@@ -14,13 +18,22 @@ from osprotocol._runtime.adapters import PastOperation
 from osprotocol.agents._hosted import warn
 
 _REFUSAL = re.compile(r"\b(no|false|reject\w*|den(y|ied)|declined?)\b", re.IGNORECASE)
+"""Matches an answer that looks like a rejection, such as ``False`` or ``{"type": "reject"}``."""
 
 
 class AnswerGuard:
-    """Watches the executions of one visit.
+    """Watches the executions of one `Visit` (see `keys.py`) for an ignored answer.
+
+    During an execution, `note_effect` is called before each effect, and `dump` at the end. `load` then gets the step's
+    result, also on replay.
 
     Attributes:
-        unused: returns the newest answer, in a list, if the running execution has not used it.
+        unused: returns a list with the newest answer if the running execution has not used it, or else an empty list.
+            The code that executes the step sets it.
+        _asking: the journal's record of the previous execution, which asked the question. It is None, and nothing is
+            checked, unless that execution was replayed.
+        _effects: the number of effects in the running execution.
+        _effects_before: the number of effects before the previous execution's interrupt; None if it is unknown.
     """
 
     def __init__(self) -> None:
@@ -36,21 +49,28 @@ class AnswerGuard:
             self._stop("It was stopped before its next tool call or idempotency key. Restore the question")
 
     def dump(self, *, is_interrupted: bool) -> dict[str, Any]:
-        """Return the fields for the record of an execution."""
+        """Return the fields to store in the result of an execution."""
         if is_interrupted:
             return {"effects_so_far": self._effects}
         return {"skipped": True} if self._is_skipping() else {}
 
     def load(self, fields: dict[str, Any], record: PastOperation | None) -> None:
-        """Take in the outcome of an execution. It has a `record` if it was replayed, perhaps by other code."""
+        """Read the result of an execution, and stop the run if it ended without using the answer.
+
+        `record` is the execution's record in the journal if it was replayed, and None if it was just executed.
+        """
         if fields.get("skipped") and self._asking is not None and not self._asking.may_skip_answer:
             self._stop("It has run, so check its effects; nothing after it has. Cancel the run")
-        self.unused = list  # it would keep the state of each execution in memory
+        self.unused = list  # The old function would keep the execution's state in memory.
         is_kept = record is not None and record.is_position_kept
         self._asking, self._effects, self._effects_before = record if is_kept else None, 0, fields.get("effects_so_far")
 
     def _is_skipping(self) -> bool:
-        """Unchanged code may ask only until something is repaired, so there it takes a refusal to stop the run."""
+        """Return whether the running execution has ignored an answer in a way that must stop the run.
+
+        Unchanged code may rightly stop asking, for example once a missing file exists. So unless the code has changed,
+        only an answer that looks like a rejection stops the run, and any other causes a warning.
+        """
         asking, answers = self._asking, self.unused()
         if asking is None or not answers or asking.may_skip_answer:
             return False
@@ -60,6 +80,7 @@ class AnswerGuard:
         return False
 
     def _stop(self, advice: str) -> None:
+        """Stop the run until a person accepts the skipped answer, and raise `CancelledError`."""
         asking = self._asking
         assert asking is not None
         text = (

@@ -1,4 +1,11 @@
-"""What a node returns, prepared for the journal: its messages have ids, and what it only hands on is not stored."""
+"""Prepares the inputs and results of LangGraph nodes for the journal.
+
+LangGraph gives a random id to each message that has none, and later nodes may refer to a message by id. A replay would
+produce other ids, so `with_input_ids` and `with_message_ids` assign them first, where they are recorded.
+
+Nodes also often return objects that they were given, such as the whole conversation. `without_state` replaces those
+with references so that they are not stored again, and `with_state` resolves the references.
+"""
 
 from __future__ import annotations
 
@@ -22,43 +29,56 @@ from osprotocol.agents._hosted import remembered
 from osprotocol.agents._internals import require_internal
 
 _FROM_STATE = "$state"
+"""The key of a stored reference: ``{"$state": [key]}`` for a value of the state, or ``[key, index]`` for a message."""
 _DEPTH = 6
-"""From a list of commands to a message in a `Send`."""
+"""How deep `_mapped` descends. This is enough to get from a list of commands to a message in a `Send`."""
 
 
 def parts_of_state(state: Any) -> dict[str, Any]:
-    """What a node is given, by key. One that is given a single value has it under the empty key."""
+    """Return a node's input as a dict by state key. An input without fields is returned under the key ""."""
     if isinstance(state, dict):
-        return {str(key): one for key, one in state.items()}
+        return {str(key): value for key, value in state.items()}
     return fields_of(state) if kind_of(state) == "record" else {"": state}
 
 
 def message_keys(graph: Any) -> frozenset[str]:
-    """The keys of a graph's state whose reducer gives a message a random id if it has none."""
-    found = set()
+    """Return the keys of a graph's state that hold messages, whose reducer assigns random ids.
+
+    This is a guess: the reducer's name, or a name that its code uses, contains ``messages``, as in ``add_messages``. If
+    a key is missed, its messages may get other ids on replay.
+    """
+    keys = set()
     for key, channel in graph.channels.items():
         reducer = getattr(channel, "operator", None) or getattr(channel, "reducer", None)
         reducer = reducer.func if isinstance(reducer, partial) else reducer
-        uses = (getattr(reducer, "__name__", ""), *getattr(getattr(reducer, "__code__", None), "co_names", ()))
-        if any("messages" in name for name in uses):
-            found.add(key)
-    return frozenset(found)
+        used_names = (getattr(reducer, "__name__", ""), *getattr(getattr(reducer, "__code__", None), "co_names", ()))
+        if any("messages" in name for name in used_names):
+            keys.add(key)
+    return frozenset(keys)
 
 
 require_internal(message_keys(StateGraph(MessagesState)), "langgraph", "the reducer of a channel")
 
 
-def with_input_ids(given: Any, keys: frozenset[str], place: str) -> Any:
-    """The input of a graph, whose messages have the ids that they had on the first pass."""
-    made: list[str] = []
+def with_input_ids(graph_input: Any, keys: frozenset[str], location: str) -> Any:
+    """Return a graph's input with ids on its messages that are the same in every pass. The input is not changed.
+
+    Args:
+        graph_input: the input of the graph.
+        keys: the state keys that hold messages.
+        location: distinguishes this input from others in the same `ctx.host`.
+    """
+    proposed_ids: list[str] = []
 
     def note(id: str | None) -> str:
-        made.append(id or random_uuid())
-        return made[-1]
+        proposed_ids.append(id or random_uuid())
+        return proposed_ids[-1]
 
-    _with_ids(given, keys, note, copies=True)
-    ids = iter(remembered("message-ids", place, lambda: made) if made else ())
-    return _with_ids(given, keys, lambda id: next(ids, None) or id or random_uuid(), copies=True)
+    # The first walk only collects an id for each message. The journal keeps those of the first pass, and the second
+    # walk assigns them.
+    _with_ids(graph_input, keys, note, copies=True)
+    ids = iter(remembered("message-ids", location, lambda: proposed_ids) if proposed_ids else ())
+    return _with_ids(graph_input, keys, lambda id: next(ids, None) or id or random_uuid(), copies=True)
 
 
 def with_message_ids(update: Any, keys: frozenset[str]) -> Any:
@@ -67,16 +87,23 @@ def with_message_ids(update: Any, keys: frozenset[str]) -> Any:
 
 
 def identify_messages_in(state: Any, keys: frozenset[str]) -> None:
-    """Give ids to the messages that a node has put into its state in place."""
+    """Assign ids to the messages that a node has added to its state in place."""
     parts = parts_of_state(state)
     with_message_ids(state, frozenset(key for key in keys if not _all_have_ids(parts.get(key))))
 
 
 def _all_have_ids(messages: Any) -> bool:
+    # This runs over the whole conversation after every node, and `map` is faster than a generator.
     return isinstance(messages, list) and all(map(getattr, messages, repeat("id"), repeat(None)))
 
 
 def _with_ids(update: Any, keys: frozenset[str], id_for: Callable[[str | None], str], *, copies: bool) -> Any:
+    """Return an update in which each message under `keys` has the id ``id_for(its current id)``.
+
+    A message may be an object, a dict, a string or a ``(role, text)`` tuple; the last two are converted to objects.
+    With `copies`, a message object is copied before its id changes.
+    """
+
     def identified(value: Any) -> Any:
         if isinstance(value, list):
             items = list(map(identified, value))
@@ -95,13 +122,13 @@ def _with_ids(update: Any, keys: frozenset[str], id_for: Callable[[str | None], 
     def in_update(value: Any) -> Any:
         if isinstance(value, Command):
             return replace(value, update=in_update(value.update))
-        if isinstance(value, list) and any(isinstance(one, Command) for one in value):
+        if isinstance(value, list) and any(isinstance(element, Command) for element in value):
             return list(map(in_update, value))
         if isinstance(value, dict):
             return {**value, **{key: identified(value[key]) for key in sorted(keys & value.keys())}}
-        if kind_of(value) == "record" and (held := sorted(keys & fields_of(value).keys())):
+        if kind_of(value) == "record" and (present_keys := sorted(keys & fields_of(value).keys())):
             value = copy.copy(value)
-            for key in held:
+            for key in present_keys:
                 set_field(value, key, identified(getattr(value, key)))
         return value
 
@@ -111,7 +138,9 @@ def _with_ids(update: Any, keys: frozenset[str], id_for: Callable[[str | None], 
 def without_state(result: Any, state: Any) -> Any:
     """A result in which the objects of the state, and its messages, are references."""
     parts = parts_of_state(state)
-    keys = {
+    # Objects are recognized by identity. Atoms and tuples are left out, since Python shares them between unrelated
+    # uses.
+    key_by_object_id = {
         object_id(part): key for key, part in parts.items() if kind_of(part) != "atom" and not isinstance(part, tuple)
     }
 
@@ -120,31 +149,34 @@ def without_state(result: Any, state: Any) -> Any:
         return dict(zip(map(object_id, parts[key]), count())) if isinstance(parts[key], list) else {}
 
     def referred(value: Any) -> Any:
-        if object_id(value) in keys:
-            return {_FROM_STATE: [keys[object_id(value)]]}
+        if object_id(value) in key_by_object_id:
+            return {_FROM_STATE: [key_by_object_id[object_id(value)]]}
         for key in reversed(parts) if isinstance(value, BaseMessage) else ():
-            if (at := indexes_in(key).get(object_id(value))) is not None:
-                return {_FROM_STATE: [key, at]}
+            if (index := indexes_in(key).get(object_id(value))) is not None:
+                return {_FROM_STATE: [key, index]}
         return value
 
     return _mapped(result, referred)
 
 
 def with_state(result: Any, state: Any) -> Any:
-    """The result that `without_state` was given."""
+    """Resolve the references that `without_state` has put into a result."""
     parts = parts_of_state(state)
 
-    def found(value: Any) -> Any:
+    def resolve(value: Any) -> Any:
         if not isinstance(value, dict) or value.keys() != {_FROM_STATE}:
             return value
-        key, *at = value[_FROM_STATE]
-        return parts[key][at[0]] if at else parts[key]
+        key, *indexes = value[_FROM_STATE]
+        return parts[key][indexes[0]] if indexes else parts[key]
 
-    return _mapped(result, found)
+    return _mapped(result, resolve)
 
 
 def digest_of(value: Any, *, as_shown: bool = False) -> str:
-    """Identify data, without the random ids of its messages. `as_shown`: other objects count with their ``repr``."""
+    """Return a digest of data that ignores the random ids of its messages.
+
+    With `as_shown`, live objects are included by their ``repr``, without memory addresses.
+    """
 
     def stable(part: Any) -> Any:
         if isinstance(part, BaseMessage):
@@ -155,16 +187,20 @@ def digest_of(value: Any, *, as_shown: bool = False) -> str:
 
 
 def _mapped(value: Any, change: Callable[[Any], Any], depth: int = 0) -> Any:
+    """Return a copy of nested containers, commands and sends with `change` applied from the top down.
+
+    If `change` returns another object for a value, that replaces the value and is not searched further.
+    """
     changed = change(value)
     if changed is not value or depth > _DEPTH:
         return changed
-    inner = partial(_mapped, change=change, depth=depth + 1)
+    map_child = partial(_mapped, change=change, depth=depth + 1)
     if type(value) is dict:
-        return {key: inner(one) for key, one in value.items()}
+        return {key: map_child(element) for key, element in value.items()}
     if type(value) in (list, tuple):
-        return type(value)(map(inner, value))
+        return type(value)(map(map_child, value))
     if type(value) is Command:
-        return replace(value, update=inner(value.update), goto=inner(value.goto))
+        return replace(value, update=map_child(value.update), goto=map_child(value.goto))
     if type(value) is Send:
-        return Send(value.node, inner(value.arg), **({} if value.timeout is None else {"timeout": value.timeout}))
+        return Send(value.node, map_child(value.arg), **({} if value.timeout is None else {"timeout": value.timeout}))
     return value

@@ -1,6 +1,12 @@
-"""One execution of a node, a conditional edge or a task as a step.
+"""Runs one execution of a LangGraph node, conditional edge or ``@task`` as a step.
 
-An interrupt ends the step. LangGraph then runs the node again from its start, which is another step.
+`nodes.py` creates a `NodeStep` whenever LangGraph invokes such code. The step records how the code ended: with an
+update of the state, with interrupts, or with a *jump* (a `Command` for a parent graph). It also records the code's
+*effects* on the graph, such as writes to the store. Whether the step was executed or replayed, LangGraph then gets the
+same outcome.
+
+An interrupt ends the step. After the answer, LangGraph executes the node again from its start, which is another step. A
+`Visit` (see `keys.py`) spans all these executions.
 """
 
 from __future__ import annotations
@@ -52,22 +58,25 @@ from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.protocol.timeout import Timeout
 
 Invoke: TypeAlias = Callable[[Any, RunnableConfig], Awaitable[Any]]
+# The stored result of a step has exactly one of these keys, which says how the code ended.
 _UPDATE, _INTERRUPTS, _PARENT = "$update", "$interrupts", "$parent"
 _VALUES = GraphValues()
 
 above: ContextVar[str] = ContextVar("osprotocol_langgraph_above", default="")
-"""The place of the subgraph that runs here."""
+"""The location (see `place_of`) of the node whose subgraph or tasks are running; empty in the outermost graph."""
 
 
 @dataclass
 class _Progress:
-    """What an execution of a node leaves for the next one, after an interrupt or an error.
+    """What an unfinished execution of a node leaves for the next one, after an interrupt or an error.
+
+    It is stored as a list in the order of these fields; see `NodeStep._note_progress`.
 
     Attributes:
-        name: of the namespace below which the graphs that it calls have their checkpoints.
-        tasks: by their numbers, the results of the tasks that it has called.
-        calls: see `Calls`.
-        callers: see `Answers`.
+        name: a random id that replaces the task ids in the checkpoint namespace of the graphs that the node calls.
+        tasks: the results of the ``@task`` calls that have finished, by their numbers.
+        calls: the id of the inner graph's task that made each tool call, by the call's name; see `Calls` in `keys.py`.
+        callers: the tool call that first received each answer to an interrupt, by the answer's index; see `answers.py`.
     """
 
     name: str = field(default_factory=random_uuid)
@@ -78,16 +87,20 @@ class _Progress:
 
 @dataclass
 class GraphRun:
-    """One call of `run_graph` in one pass.
+    """The state that the steps of one `run_graph` call share in one pass.
 
     Attributes:
-        rules: the approvers and the timeout of its requests.
-        places: by the id of an interrupt, where it was raised.
-        progress: by place and name.
-        visits: by task and name.
-        errors: the newest one at each place.
-        repeated: by task and name, the position of the step whose parts the next execution sends again.
-        tool_nodes: by subgraph and name; see `NodeTools`.
+        at_most_once: the names of the steps that must not be repeated after a crash.
+        transcript: what has been sent to the run's stream.
+        rules: the approvers and the timeout of the graph's requests.
+        places: the location of each interrupt, by its id. `run_graph` sorts by it to ask in the same order in every
+            pass.
+        progress: what unfinished executions have left, by ``"<location> <step name>"``.
+        visits: the visit of each task, by ``"<checkpoint namespace> <step name>"``.
+        errors: the newest error at each location, which selects the retry policy for the next try.
+        repeated: the position of a task's last step, keyed like `visits`. The next execution streams the same parts
+            again, so it tells readers to discard that step's parts.
+        tool_nodes: a future for each running execution of a tool node, by ``"<subgraph location> <step name>"``.
     """
 
     at_most_once: frozenset[str]
@@ -101,46 +114,61 @@ class GraphRun:
     tool_nodes: dict[str, set[asyncio.Future[None]]] = field(default_factory=dict)
 
     def running_beside(self, name: str) -> set[asyncio.Future[None]]:
-        """Return the `tool_nodes` of the subgraph that runs here."""
+        """Return the live set of futures for the running executions of a tool node in the current subgraph."""
         return self.tool_nodes.setdefault(f"{above.get()} {name}", set())
 
 
 def place_of(config: RunnableConfig) -> str:
-    """Where a task stands in the run of its graph. That is the same on replay, whatever the timing; its id is not."""
+    """Return the *location* of a task: a string that identifies it within one call of a graph.
+
+    Unlike the task's id, the location is the same in every pass, whatever the timing. It consists of the location of
+    the enclosing node, the number of LangGraph's superstep, the node's name and any indexes in the task's path, as in
+    ``/1 research/3 tools 0``.
+    """
+    # This is called only to check that LangGraph provides the metadata.
     options_of(config)
     metadata = config["metadata"]
-    path = " ".join(str(one) for one in _flat(metadata["langgraph_path"]) if type(one) is int)
+    path = " ".join(str(segment) for segment in _flat(metadata["langgraph_path"]) if type(segment) is int)
     return f"{above.get()}/{metadata['langgraph_step']} {metadata['langgraph_node']} {path}".rstrip()
 
 
 def _flat(path: Sequence[Any]) -> Iterator[Any]:
-    for one in path:
-        yield from _flat(one) if isinstance(one, tuple | list) else (one,)
+    for segment in path:
+        yield from _flat(segment) if isinstance(segment, tuple | list) else (segment,)
 
 
 def as_async(function: Any) -> Callable[..., Awaitable[Any]]:
-    """The function of a task. A synchronous one runs in a thread."""
+    """Return an async version of a task's function. A synchronous function runs in a thread."""
     is_async = inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(type(function).__call__)
     return function if is_async else partial(asyncio.to_thread, function)
 
 
 def never_repeated(settings: StepSettings) -> StepSettings:
-    """The options of a step that `run_graph` has in `at_most_once`, which rules out retries."""
+    """Return a copy of step options with `at_most_once` set and without `retry`, which that rules out."""
     once = settings | {"at_most_once": True}
     once.pop("retry", None)
     return once
 
 
 class NodeStep:
-    """One execution.
+    """One execution of a node, edge or task. Create it, and await `result` once.
 
     Args:
-        run: that it is a part of.
-        name: of the step.
-        invoke: the user's code.
-        state: what that is given.
-        config: likewise.
-        keys: of the state, which hold messages.
+        run: the current call of `run_graph`.
+        name: the name of the step.
+        invoke: the user's code, called as ``invoke(state, config)``.
+        state: the input of that code.
+        config: the config of the LangGraph task.
+        keys: the keys of the state that hold messages.
+
+    Attributes:
+        _task: the key of this task in `GraphRun.visits` and `GraphRun.repeated`.
+        _repeats: the position of the earlier step whose streamed parts this execution replaces, if any.
+        _saver: the checkpointer for the graphs that the code calls; None if the graph has no checkpointer.
+        _effects: lists of JSON data that are stored with the step's result or error, and filled again on replay.
+            ``sent`` has direct writes to the state, ``writes`` those to an in-memory store, ``checkpoints`` those of
+            inner graphs, and ``progress`` a `_Progress`.
+        _is_replayed: True until `_execute` runs, which it does not if the journal has the outcome.
     """
 
     def __init__(
@@ -150,7 +178,7 @@ class NodeStep:
         self._state, self._config, self._keys = state, config, keys
         self._options = config["configurable"]
         self._place = place_of(config)
-        with using(config, {}):  # an edge has no current config
+        with using(config, {}):  # `get_runtime` reads the current config, and an edge has none.
             self._runtime: Any = get_runtime()
         self._progress = run.progress.pop(f"{self._place} {name}", _Progress())
         self._task = f"{self._options['checkpoint_ns']} {name}"
@@ -169,34 +197,43 @@ class NodeStep:
         tools: ToolNode | None,
         user_call: UserCall,
     ) -> Any:
-        """What the user's code returns, or raises.
+        """Execute or replay the step, and return or raise what the user's code did.
 
         Args:
-            policies: None for an edge, which is tried again with its node.
-            settings: of the step. Their timeout is for each call that `Durable` makes in it.
-            tools: the node, if it is a `ToolNode`.
-            user_call: the call of the user's function, which may be a step with a limit.
+            policies: the node's retry policies; None for an edge, which is retried with its node.
+            settings: the options of the step. Their timeout applies to each model or tool call that `Durable` makes in
+                the step, and not to the whole step.
+            tools: the node itself if it is a `ToolNode`, or else None.
+            user_call: the user's function and its arguments. If the function is a `@step` with a limit, its options
+                apply.
         """
         settings = StepSettings(**settings)
         timeout = timeout_of(settings.pop("timeout", None), "Durable.timeout")
         settings = with_declared(settings, user_call.function)
         user_call = user_call._replace(injected={"config": self._config, "runtime": self._runtime})
         await self._wait_for_try(policies)
-        parts = parts_of_state(self._state) if policies is not None else {}
-        own = own_options(self._config)
-        shared = {"context": self._runtime.context, **_named("state", parts), **_named("configurable", own)}
+        # `shared` names the live objects whose changes the step records and a replay repeats. The state of an edge is
+        # not tracked.
+        state_by_key = parts_of_state(self._state) if policies is not None else {}
+        user_options = own_options(self._config)
+        shared = {
+            "context": self._runtime.context,
+            **_named("state", state_by_key),
+            **_named("configurable", user_options),
+        }
         if tools is not None:
             shared |= _named("state", parts_of_state(state_for_tools(tools, self._state, self._config)))
         self._visit.prepare(self._name, self._place, has_tools=True)
         transcript = self._run.transcript
-        sending = Sender(transcript, parts, is_step=True) if transcript.stream else None
-        if recorded := None if sending is None else record_of(self._name, self._place):
+        step_sender = Sender(transcript, state_by_key, is_step=True) if transcript.stream else None
+        # The record is only needed for streaming. Look it up before `as_step` consumes it.
+        if recorded := None if step_sender is None else record_of(self._name, self._place):
             self._run.repeated[self._task] = recorded.position
         try:
-            found = await as_step(
+            outcome = await as_step(
                 self._name,
                 self._place,
-                partial(self._execute, shared, sending, timeout),
+                partial(self._execute, shared, step_sender, timeout),
                 codec=WithEffects(**self._effects),
                 settings=never_repeated(settings) if self._name in self._run.at_most_once else settings,
                 raises=(Exception,),
@@ -210,141 +247,184 @@ class NodeStep:
         finally:
             self._note_results(self._calls.finished())
         await self._replay()
-        if not isinstance(found, dict) or not found.keys() & {_UPDATE, _INTERRUPTS, _PARENT}:
-            return found  # a person said what the interrupted step gave
-        self._visit.load(found)
-        if sending is not None and recorded is not None and self._is_replayed:
-            update = with_state(found.get(_UPDATE, found.get(_PARENT)), self._state)
-            sending.settle(update, (recorded.name, recorded.position), is_sent=True)
+        if not isinstance(outcome, dict) or not outcome.keys() & {_UPDATE, _INTERRUPTS, _PARENT}:
+            return outcome  # After a crash in an at-most-once step, a person has supplied its result.
+        self._visit.load(outcome)
+        # Bring the transcript up to date with what the replayed step streamed in an earlier pass.
+        if step_sender is not None and recorded is not None and self._is_replayed:
+            update = with_state(outcome.get(_UPDATE, outcome.get(_PARENT)), self._state)
+            step_sender.settle(update, (recorded.name, recorded.position), is_sent=True)
+            # Old releases only: up to 0.3.0, a step sent its tool results itself.
             if recorded.format < SAFE_RECOVERY:
                 transcript.skip_results()
-        return self._update_in(found)
+        return self._update_in(outcome)
 
     async def _wait_for_try(self, policies: Sequence[RetryPolicy] | None) -> None:
-        number = 1 if self._runtime.execution_info is None else self._runtime.execution_info.node_attempt
-        if policies and number > 1:
-            await wait_for_try(policies, self._run.errors.pop(self._place, None), number, self._place)
+        """Wait for the retry delay, if LangGraph is retrying the node."""
+        try_number = 1 if self._runtime.execution_info is None else self._runtime.execution_info.node_attempt
+        if policies and try_number > 1:
+            await wait_for_try(policies, self._run.errors.pop(self._place, None), try_number, self._place)
 
-    def _update_in(self, found: dict[str, Any]) -> Any:
-        """Return the update that a step has stored, or raise its jump or its interrupts."""
-        if _PARENT in found:
-            command = with_state(found[_PARENT], self._state)
-            is_for_us = command.graph == self._namespace()
-            raise ParentCommand(replace(command, graph=self._options["checkpoint_ns"]) if is_for_us else command)
-        if _INTERRUPTS in found:
-            self._note_results(found.get("finished", ()))
-            self._stop(found[_INTERRUPTS])
-        return note_result(self._config, with_state(found[_UPDATE], self._state))
+    def _update_in(self, outcome: dict[str, Any]) -> Any:
+        """Return the update in a step's stored outcome, or raise the jump or the interrupts in it."""
+        if _PARENT in outcome:
+            command = with_state(outcome[_PARENT], self._state)
+            # A jump from an inner graph names the stable namespace that `_execute` gave it, but LangGraph compares the
+            # target with the task's real namespace.
+            targets_this_graph = command.graph == self._namespace()
+            raise ParentCommand(
+                replace(command, graph=self._options["checkpoint_ns"]) if targets_this_graph else command
+            )
+        if _INTERRUPTS in outcome:
+            self._note_results(outcome.get("finished", ()))
+            self._stop(outcome[_INTERRUPTS])
+        return note_result(self._config, with_state(outcome[_UPDATE], self._state))
 
-    def _note_results(self, places: Sequence[str]) -> None:
-        for place in places:
-            result = _VALUES.load(self._visit.record(place).fields.get("result"))
+    def _note_results(self, record_ids: Sequence[str]) -> None:
+        for record_id in record_ids:
+            result = _VALUES.load(self._visit.record(record_id).fields.get("result"))
             self._run.transcript.note_finished(note_result(self._config, result))
 
     def _stop(self, interrupts: list[dict[str, Any]]) -> None:
+        """Raise the `GraphInterrupt` for the stored interrupts of a step; see `_told` for their form.
+
+        The node's own interrupt is raised through ``interrupt()``, so that it gets the id that LangGraph expects in
+        this pass. Interrupts of inner graphs keep their stored ids.
+        """
         nested = [
-            Interrupt(one["value"], one["id"], response_schema=one["schema"]) for one in interrupts if "id" in one
+            Interrupt(stored["value"], stored["id"], response_schema=stored["schema"])
+            for stored in interrupts
+            if "id" in stored
         ]
         try:
-            while True:  # uses up the answers that the node had, and stops where it stopped
+            # Each call of `interrupt` returns one of the task's earlier answers, and the first call without an answer
+            # raises.
+            while True:
                 interrupt(interrupts[0]["value"], response_schema=interrupts[0]["schema"])
-        except GraphInterrupt as own:
-            raised = nested or own.args[0]
-            self._run.places |= {one.id: f"{self._place} {at:06}" for at, one in enumerate(raised)}
+        except GraphInterrupt as own_interrupt:
+            raised = nested or own_interrupt.args[0]
+            self._run.places |= {
+                raised_interrupt.id: f"{self._place} {index:06}" for index, raised_interrupt in enumerate(raised)
+            }
             raise GraphInterrupt(raised) from None
 
     def _namespace(self) -> str:
-        """For the graphs that it calls. The task's own has ids that are others in each pass."""
+        """Return the checkpoint namespace for the graphs that the node calls.
+
+        A task's namespace has the form ``outer:<task id>|inner:<task id>``. Those ids differ in each pass, so they are
+        replaced with one that is stored.
+        """
         names = (part.partition(":")[0] for part in self._options["checkpoint_ns"].split("|"))
         return "|".join(f"{name}:{self._progress.name}" for name in names)
 
-    async def _execute(self, shared: dict[str, Any], sending: Sender | None, timeout: Timeout | None) -> dict[str, Any]:
+    async def _execute(
+        self, shared: dict[str, Any], step_sender: Sender | None, timeout: Timeout | None
+    ) -> dict[str, Any]:
+        """Run the user's code as the body of the step, and return the outcome to store. A replay skips this."""
         self._is_replayed, is_finished = False, False
+        # Override LangGraph's internals, so that state writes, tasks and inner graphs pass through this step.
         changes = {SEND: self._send, CALL: partial(self._call, count()), "checkpoint_ns": self._namespace()}
-        graphs = partial(self._calls.number, "graphs", self._options[SCRATCHPAD].subgraph_counter)
-        changes[SCRATCHPAD] = replace(self._options[SCRATCHPAD], subgraph_counter=graphs)
-        beside = self._run.running_beside(self._name)
-        if sending is not None:
+        next_subgraph_number = partial(self._calls.number, "graphs", self._options[SCRATCHPAD].subgraph_counter)
+        changes[SCRATCHPAD] = replace(self._options[SCRATCHPAD], subgraph_counter=next_subgraph_number)
+        sibling_executions = self._run.running_beside(self._name)
+        if step_sender is not None:
             step = agent_step()
             self._run.repeated[self._task] = step.position
             if self._repeats is not None:
                 step.discard_parts_of(self._repeats)
         try:
             with (
+                # In order: limit each model or tool call, stop threads after a cancel, count tokens, stream model
+                # output, record store writes, give each call a key, install the overrides, match answers to their
+                # questions, and record the calls of a `ToolNode`.
                 timing_calls(timeout),
                 stopping_nested_nodes(),
                 metering(current_step()),
-                setting(sender, sending),
+                setting(sender, step_sender),
                 noting_writes(self._effects["writes"]),
                 self._calls.keyed(),
-                using(with_node_guard(self._config), {**changes, CONFIG_KEY_CHECKPOINTER: self._saver}) as own,
-                (answers := Answers(own, self._progress.callers)).matching() as config,
+                using(with_node_guard(self._config), {**changes, CONFIG_KEY_CHECKPOINTER: self._saver}) as step_config,
+                (answers := Answers(step_config, self._progress.callers)).matching() as config,
                 setting(
-                    node_tools, NodeTools(self._name, self._calls, answers, shared, self._send, self._effects, beside)
+                    node_tools,
+                    NodeTools(self._name, self._calls, answers, shared, self._send, self._effects, sibling_executions),
                 ),
             ):
                 self._visit.guard.unused = answers.unused
                 result = await with_all_tools(self._invoke(self._state, config))
-        except GraphInterrupt as stop:
+        except GraphInterrupt as interruption:
             if self._name in self._run.at_most_once:
                 text = f"{self._name!r} is in at_most_once, but what it does before an interrupt() is repeated"
                 warn(f"{text}; use the idempotency key, or ask in an earlier node", in_steps=True)
-            nested = set() if self._saver is None else self._saver.interrupt_ids
-            told = [_told(one, is_nested=one.id in nested) for one in stop.args[0]]
-            return {_INTERRUPTS: told, "finished": self._calls.finished(), **self._visit.dump()}
+            nested_ids = set() if self._saver is None else self._saver.interrupt_ids
+            stored_interrupts = [
+                _told(raised_interrupt, is_nested=raised_interrupt.id in nested_ids)
+                for raised_interrupt in interruption.args[0]
+            ]
+            return {_INTERRUPTS: stored_interrupts, "finished": self._calls.finished(), **self._visit.dump()}
         except ParentCommand as jump:
-            return {_PARENT: self._prepared(jump.args[0], sending), **self._visit.guard.dump(is_interrupted=False)}
+            return {_PARENT: self._prepared(jump.args[0], step_sender), **self._visit.guard.dump(is_interrupted=False)}
         else:
             is_finished = True
-            return {_UPDATE: self._prepared(result, sending), **self._visit.guard.dump(is_interrupted=False)}
+            return {_UPDATE: self._prepared(result, step_sender), **self._visit.guard.dump(is_interrupted=False)}
         finally:
             self._note_progress(is_finished=is_finished)
 
-    def _prepared(self, result: Any, sending: Sender | None) -> Any:
+    def _prepared(self, result: Any, step_sender: Sender | None) -> Any:
+        """Return a result in the form to store, after assigning message ids and updating the stream."""
         identify_messages_in(self._state, self._keys)
         result = with_message_ids(result, self._keys)
-        if sending is not None:
-            sending.settle(result, ("", ""))
+        if step_sender is not None:
+            # The reference is empty, because the running step supplies its own name and position.
+            step_sender.settle(result, ("", ""))
         return without_state(result, self._state)
 
     def _note_progress(self, *, is_finished: bool) -> None:
-        noted = [] if self._saver is None else self._saver.noted(is_finished=is_finished)
-        self._effects["checkpoints"] += map(_VALUES.dump, noted)
-        self._calls.keep({one[3] for one in noted if one[0] == "writes"})
-        left = self._progress
-        if not is_finished and (noted or left.tasks or any(left.callers.values())):
-            parts = [list(one.items()) for one in (left.tasks, left.calls, left.callers)]
-            self._effects["progress"].append(_VALUES.dump([left.name, *parts]))
+        """Add the checkpoints of inner graphs to the effects, and the progress too if the node has not finished."""
+        saver_writes = [] if self._saver is None else self._saver.noted(is_finished=is_finished)
+        self._effects["checkpoints"] += map(_VALUES.dump, saver_writes)
+        # The fourth element of a ``writes`` entry is the id of the task that wrote; see `NodeSaver`.
+        self._calls.keep({entry[3] for entry in saver_writes if entry[0] == "writes"})
+        progress = self._progress
+        if not is_finished and (saver_writes or progress.tasks or any(progress.callers.values())):
+            item_lists = [list(mapping.items()) for mapping in (progress.tasks, progress.calls, progress.callers)]
+            self._effects["progress"].append(_VALUES.dump([progress.name, *item_lists]))
 
     def _send(self, writes: Sequence[tuple[str, Any]]) -> None:
-        if own := own_writes(writes):
-            self._effects["sent"].append(note("sent", _VALUES.dump(own)))
+        """Record the code's direct writes to the state, and pass all writes on to LangGraph."""
+        if user_writes := own_writes(writes):
+            self._effects["sent"].append(note("sent", _VALUES.dump(user_writes)))
         self._options[SEND](writes)
 
     def _call(self, numbers: Iterator[int], function: Any, arguments: Any, **options: Any) -> Any:
-        """A task that the step calls is part of it, and does not run again with it after an interrupt."""
-        skip = partial(self._options[CALL], lambda: None, ((), {}))  # LangGraph numbers the tasks too
-        number, done = self._calls.number("tasks", numbers.__next__, skip), self._progress.tasks
+        """Schedule a ``@task`` that the node calls, in place of LangGraph's function, and return its future.
+
+        The task is part of this step. Its result is kept in the progress, so it does not run again after an interrupt.
+        """
+        # LangGraph numbers the tasks too, so skipping a number schedules an empty task to keep both counts equal.
+        skip = partial(self._options[CALL], lambda: None, ((), {}))
+        number, result_by_number = self._calls.number("tasks", numbers.__next__, skip), self._progress.tasks
         call = self._calls.claim(getattr(function, "__name__", ""), arguments)
 
         @wraps(function)
         async def task(*args: Any, **kwargs: Any) -> Any:
-            if number not in done:
+            if number not in result_by_number:
                 self._calls.enter(call)
                 try:
-                    done[number] = await as_async(function)(*args, **kwargs)
+                    result_by_number[number] = await as_async(function)(*args, **kwargs)
                 except GraphInterrupt:
                     problem = "calls a task that uses interrupt(); call interrupt() here, or the task in an entrypoint"
                     raise WorkflowDefinitionError(self._name, problem) from None
-            return done[number]
+            return result_by_number[number]
 
         return self._options[CALL](task, arguments, **options)
 
     async def _replay(self) -> None:
-        """Do to the graph what the step did besides returning."""
-        for name, *parts in map(_VALUES.load, self._effects["progress"]):
-            self._progress = self._run.progress[f"{self._place} {self._name}"] = _Progress(name, *map(dict, parts))
-        if self._progress.tasks or self._effects["checkpoints"]:  # these do not run again, so their parts must stay
+        """Keep the step's progress for the next execution, and repeat its effects if the step was replayed."""
+        for name, *item_lists in map(_VALUES.load, self._effects["progress"]):
+            self._progress = self._run.progress[f"{self._place} {self._name}"] = _Progress(name, *map(dict, item_lists))
+        # Finished tasks and inner graphs do not run again, so readers must keep the parts that they streamed.
+        if self._progress.tasks or self._effects["checkpoints"]:
             self._run.repeated.pop(self._task, None)
         if not self._is_replayed:
             return
@@ -356,9 +436,15 @@ class NodeStep:
             await self._runtime.store.restore(self._effects["writes"])
 
 
-def _named(root: str, parts: dict[str, Any]) -> dict[str, Any]:
-    return {f"{root}[{key!r}]" if key else root: one for key, one in parts.items()}
+def _named(root: str, value_by_key: dict[str, Any]) -> dict[str, Any]:
+    """Return the values under names for messages, such as ``state['cart']``. The empty key is named `root` alone."""
+    return {f"{root}[{key!r}]" if key else root: value for key, value in value_by_key.items()}
 
 
-def _told(one: Interrupt, *, is_nested: bool) -> dict[str, Any]:
-    return {"value": one.value, "schema": one.response_schema, **({"id": one.id} if is_nested else {})}
+def _told(raised_interrupt: Interrupt, *, is_nested: bool) -> dict[str, Any]:
+    """Return an interrupt in the form to store. It has an ``id`` only if it comes from an inner graph."""
+    return {
+        "value": raised_interrupt.value,
+        "schema": raised_interrupt.response_schema,
+        **({"id": raised_interrupt.id} if is_nested else {}),
+    }

@@ -1,4 +1,9 @@
-"""Keeps the turn of a graph that was cancelled, in a form from which the next turn can start."""
+"""Saves the conversation of a cancelled graph in a form from which the next turn can start.
+
+A *turn* is one call of the graph on a checkpointer's thread. A cancel may leave a model's tool calls without results,
+and providers reject such a conversation. So `save_stopped` adds the results that are known, and an error result for
+each other call, before it writes the thread. The steps of the graph report their results to `note_result` beforehand.
+"""
 
 from __future__ import annotations
 
@@ -17,63 +22,78 @@ from osprotocol.agents._langgraph.state import message_keys
 from osprotocol.agents._langgraph.threads import Thread
 
 _NO_TASK = str(UUID(int=0))
-"""The task under which LangGraph stores an update from outside. Unlike one `as_node`, it runs no edge."""
+"""The task id under which LangGraph stores an outside update. Unlike an update ``as_node``, it runs no edge."""
 
 
 def note_result(config: Any, result: Any) -> Any:
-    """Note what a model, a tool or a node has returned, and return it."""
-    place = config["configurable"]
-    if isinstance(thread := place.get(CONFIG_KEY_CHECKPOINTER), Thread):
-        thread.results.setdefault(place["checkpoint_ns"].rpartition(":")[2], []).append(result)
+    """Remember the result of a model, tool or node for its task, in case of a cancel, and return the result."""
+    configurable = config["configurable"]
+    if isinstance(thread := configurable.get(CONFIG_KEY_CHECKPOINTER), Thread):
+        # A checkpoint namespace ends in ``:<task id>``.
+        thread.results.setdefault(configurable["checkpoint_ns"].rpartition(":")[2], []).append(result)
     return result
 
 
 async def save_stopped(graph: Pregel[Any, Any, Any, Any]) -> None:
-    """Write the thread of a graph, if its checkpointer is a `Thread`."""
+    """Complete the conversation of a cancelled graph and write its thread. Do nothing unless it uses a `Thread`."""
     thread, keys = graph.checkpointer, message_keys(graph)
     if not (isinstance(thread, Thread) and thread.latest):
         return
     if not keeps_stopped_turn(stopped_turn_name("thread.checkpoints"), thread.id):
         return
     state = await graph.aget_state(thread.latest)
-    results = {key: found for key in keys if (found := await _unwritten(graph, state, key, thread))}
-    if results or any(isinstance(task.result, dict) and keys & task.result.keys() for task in state.tasks):
-        # New input would discard what the finished tasks have written, unless it is part of a checkpoint.
+    messages_by_key = {key: messages for key in keys if (messages := await _unwritten(graph, state, key, thread))}
+    if messages_by_key or any(isinstance(task.result, dict) and keys & task.result.keys() for task in state.tasks):
+        # New input would discard what the finished tasks have written, unless it is part of a checkpoint. An empty
+        # update as `END` makes such a checkpoint.
         config = await graph.aupdate_state(thread.latest, None, as_node=END)
-        if results:
-            await thread.aput_writes(config, list(results.items()), _NO_TASK)
+        if messages_by_key:
+            await thread.aput_writes(config, list(messages_by_key.items()), _NO_TASK)
             await graph.aupdate_state(thread.latest, None, as_node=END)
     await thread.save(is_stopped=True)
 
 
 async def _unwritten(graph: Pregel[Any, Any, Any, Any], state: StateSnapshot, key: str, thread: Thread) -> list[Any]:
-    """Return the messages that close the conversation under a key: those of unfinished subgraphs, or tool results."""
-    if of_subgraphs := await _of_subgraphs(graph, state, key, thread):
-        return of_subgraphs
+    """Return the messages to append under a state key, so that every tool call has a result.
+
+    These are the messages of unfinished subgraphs if there are any, or else the missing tool results.
+    """
+    if subgraph_messages := await _of_subgraphs(graph, state, key, thread):
+        return subgraph_messages
     messages = state.values.get(key, ())
     returned = (message for task in state.tasks for message in messages_in(thread.results.get(task.id)))
-    noted = [message for message in returned if isinstance(message, AIMessage | ToolMessage)]
-    known = {message.tool_call_id: message for message in noted if isinstance(message, ToolMessage)}
-    if results := _missing_results(messages, known):
+    noted_messages = [message for message in returned if isinstance(message, AIMessage | ToolMessage)]
+    result_by_call_id = {
+        message.tool_call_id: message for message in noted_messages if isinstance(message, ToolMessage)
+    }
+    if results := _missing_results(messages, result_by_call_id):
         return results
-    # In a replay, the cancel can overtake a response whose tools had begun before the crash.
-    unknown = _missing_results(noted[-1:], {})
-    is_overtaken = unknown and message_keys(graph) == {"messages"} and noted[-1].id not in _ids_in(messages)
-    return [noted[-1], *unknown] if is_overtaken else []
+    # In a replay, the cancel can arrive before a model's response is in the state, although its tools had begun before
+    # the crash. Add that response with error results, but only if ``messages`` is the one key that it can belong to.
+    error_results = _missing_results(noted_messages[-1:], {})
+    is_overtaken = (
+        error_results and message_keys(graph) == {"messages"} and noted_messages[-1].id not in _ids_in(messages)
+    )
+    return [noted_messages[-1], *error_results] if is_overtaken else []
 
 
 async def _of_subgraphs(graph: Pregel[Any, Any, Any, Any], state: StateSnapshot, key: str, thread: Thread) -> list[Any]:
-    """Return what unfinished subgraphs of `run_graph`, such as agents, would have added to the conversation so far."""
-    written, added = _ids_in(state.values.get(key, ())), []
+    """Return the messages that unfinished subgraphs, such as agents, would have added to the conversation so far."""
+    written_ids, added = _ids_in(state.values.get(key, ())), []
     for task in state.tasks:
+        # Only the copies that `nodes.py` makes for `run_graph` have the attribute `subgraph`.
         subgraph = getattr(graph.nodes[task.name].bound, "subgraph", None) if task.state else None
         if task.result or subgraph is None or subgraph.checkpointer is False:
             continue
         if key in message_keys(subgraph) and key in subgraph.output_channels:
-            place = {**task.state["configurable"], CONFIG_KEY_CHECKPOINTER: thread.in_memory}
-            inner = await subgraph.aget_state({"configurable": place})
-            added += [message for message in inner.values.get(key, ()) if getattr(message, "id", None) not in written]
-            added += await _unwritten(subgraph, inner, key, thread)
+            configurable = {**task.state["configurable"], CONFIG_KEY_CHECKPOINTER: thread.in_memory}
+            subgraph_state = await subgraph.aget_state({"configurable": configurable})
+            added += [
+                message
+                for message in subgraph_state.values.get(key, ())
+                if getattr(message, "id", None) not in written_ids
+            ]
+            added += await _unwritten(subgraph, subgraph_state, key, thread)
     return added
 
 
@@ -81,17 +101,21 @@ def _ids_in(messages: Any) -> set[str | None]:
     return {getattr(message, "id", None) for message in messages}
 
 
-def _missing_results(messages: Any, known: dict[str, ToolMessage]) -> list[AIMessage | ToolMessage]:
-    """Return a result for each call that has none, if the messages end in a round of tool calls."""
-    answered = set()
+def _missing_results(messages: Any, result_by_call_id: dict[str, ToolMessage]) -> list[AIMessage | ToolMessage]:
+    """Return a result for each unanswered tool call at the end of a conversation.
+
+    A call that is not in `result_by_call_id` gets an error that says its outcome is unknown. The list is empty unless
+    the messages end in tool calls, possibly followed by some of their results.
+    """
+    answered_ids = set()
     for message in reversed(messages):
         if not isinstance(message, ToolMessage):
             calls = message.tool_calls if isinstance(message, AIMessage) else ()
             return [
-                known.get(call["id"])
+                result_by_call_id.get(call["id"])
                 or ToolMessage(INTERRUPTED, tool_call_id=call["id"], name=call["name"], status="error")
                 for call in calls
-                if call["id"] not in answered
+                if call["id"] not in answered_ids
             ]
-        answered.add(message.tool_call_id)
+        answered_ids.add(message.tool_call_id)
     return []

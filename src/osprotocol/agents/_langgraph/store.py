@@ -1,4 +1,12 @@
-"""`StepStore`: what middleware and nodes read from a LangGraph store, or write to it, is stored in the journal."""
+"""`StepStore`: records in the journal what a graph reads from and writes to its LangGraph store.
+
+A store is LangGraph's long-term memory. Hosted code, such as middleware, must read the same values on replay and must
+not write twice, so each of its accesses becomes a step. Code inside a step accesses the store directly.
+
+An `InMemoryStore` is empty after a restart, and a replay skips the steps that filled it. So writes to such a store are
+also recorded, each with a *mark* that identifies the store object and the write. `StepStore.restore` repeats them on a
+new store object.
+"""
 
 from __future__ import annotations
 
@@ -20,11 +28,13 @@ from osprotocol.agents._object_tokens import token_of
 
 _VALUES = GraphValues()
 _writes: ContextVar[list[Any] | None] = ContextVar("osprotocol_langchain_store_writes", default=None)
+"""The list that collects the running step's writes to an in-memory store; see `noting_writes`."""
 _restored: WeakKeyDictionary[BaseStore, set[str]] = WeakKeyDictionary()
+"""For each in-memory store, the marks of the writes that have been repeated on it."""
 
 
 class StepStore(BaseStore):
-    """Takes the place of the user's store for one call of a graph. In a step, it is that store."""
+    """Wraps the user's store for one call of a graph. All operations of a store go through `batch` or `abatch`."""
 
     def __init__(self, store: BaseStore) -> None:
         self._store = store
@@ -41,7 +51,7 @@ class StepStore(BaseStore):
             return self._store.batch(ops)
         try:
             asyncio.get_running_loop()
-        except RuntimeError:  # LangGraph runs a synchronous hook in a thread
+        except RuntimeError:  # LangGraph runs a synchronous hook in a thread, which can block until the step has ended.
             return asyncio.run_coroutine_threadsafe(self._in_step(ops, is_sync=True), self._loop).result()
         return self._at_once(ops)
 
@@ -63,44 +73,50 @@ class StepStore(BaseStore):
 
         writes: list[Any] = []
         name = "store.write" if _is_write(ops) else "store.read"
-        if is_old_journal():  # earlier releases made no step of it
+        if is_old_journal():  # Old releases only: up to late 0.1, an access was not a step.
             return await execute()
-        found = await as_step(
+        outcome = await as_step(
             name, None, body, codec=WithEffects(writes=writes), raises=(Exception,), content=repr(ops)
         )
         await self.restore(writes)
-        return list(found["results"])
+        return list(outcome["results"])
 
     def _at_once(self, ops: list[Any]) -> list[Any]:
-        """For synchronous code on the event loop, which cannot wait for a step."""
+        """Execute or replay operations for synchronous code on the event loop, which cannot wait for a step.
+
+        `remembered` calls its function on the first pass only, and returns the recorded result in later passes.
+        """
         if not _is_write(ops):
-            found = remembered("store.read", repr(ops), lambda: _VALUES.dump(self._store.batch(ops)))
-            return list(_VALUES.load(found))
+            stored_results = remembered("store.read", repr(ops), lambda: _VALUES.dump(self._store.batch(ops)))
+            return list(_VALUES.load(stored_results))
 
         def write() -> str:
             self._store.batch(ops)
             return self._mark()
 
+        # On replay, write again only if the recorded write went to another in-memory store.
         if self._lacks(remembered("store.write", [op.namespace for op in ops if isinstance(op, PutOp)], write)):
             self._store.batch(ops)
         return [None] * len(ops)
 
     def _mark(self) -> str:
+        """Return a new mark: the token of the store object, followed by a random id for the write."""
         return f"{token_of(self._store)} {random_uuid()}"
 
     def _note(self, ops: list[Any]) -> None:
+        """Record the writes among these operations with the running step, if the store is in memory."""
         writes = _writes.get()
         if writes is not None and isinstance(self._store, InMemoryStore):
             puts = [_VALUES.dump(op._asdict()) for op in ops if isinstance(op, PutOp)]
             writes += [note("writes", {"mark": self._mark(), "put": put}) for put in puts]
 
     async def restore(self, writes: list[Any]) -> None:
-        """Give an in-memory store what a step has written to the one that had its place before."""
-        if puts := [PutOp(**_VALUES.load(one["put"])) for one in writes if self._lacks(one["mark"])]:
+        """Repeat those of a step's recorded writes that went to another in-memory store, such as before a restart."""
+        if puts := [PutOp(**_VALUES.load(write["put"])) for write in writes if self._lacks(write["mark"])]:
             await self._store.abatch(puts)
 
     def _lacks(self, mark: str) -> bool:
-        """Whether a write went to another in-memory store. True only once."""
+        """Return whether the marked write must be repeated on this store, and if so, count it as repeated."""
         if not isinstance(self._store, InMemoryStore) or mark.startswith(token_of(self._store)):
             return False
         restored = _restored.setdefault(self._store, set())
@@ -110,7 +126,7 @@ class StepStore(BaseStore):
 
 
 def noting_writes(writes: list[Any]) -> AbstractContextManager[None]:
-    """Collect what the block writes to an in-memory store, as JSON for `StepStore.restore`."""
+    """Append the block's writes to in-memory stores to `writes`, as JSON data for `StepStore.restore`."""
     return setting(_writes, writes)
 
 

@@ -1,4 +1,10 @@
-"""Models with a `stream_usage` field, such as `ChatOpenAI` at another base URL, stream no usage unless it is set."""
+"""Keeps a model's token usage available when osprotocol makes the model stream.
+
+Some models, such as `ChatOpenAI` with a custom base URL, report no usage in a stream unless their field
+``stream_usage`` is set. Streaming would then hide their tokens from the run's budget. For a durable model,
+`_langchain/model.py` mixes in `AskingForUsage`, which sets the field. Other models cannot be changed, so `sending.py`
+checks `would_lose_usage` and does not make them stream.
+"""
 
 from __future__ import annotations
 
@@ -14,65 +20,76 @@ from osprotocol.agents._usage import UsageRequest
 
 _FIELD = "stream_usage"
 _RESPONSES_API = re.compile(r"use_responses_api(=|': )True|responses/v1")
-"""Its streams always have their usage."""
+"""Matches the serialized fields of a model that uses OpenAI's Responses API, whose streams always have usage."""
 asks_for_usage: ContextVar[bool] = ContextVar("osprotocol_langchain_asks_for_usage", default=False)
-"""Whether a durable model is called here, and we have turned its streaming on."""
+"""Whether the current call is to a model with `AskingForUsage` that osprotocol has made stream."""
 
 
-def needs_asking(kind: Any) -> bool:
-    """Whether the streams of a class of models lack their usage by default."""
-    can_stream = kind._stream is not BaseChatModel._stream
-    return can_stream and _FIELD in kind.model_fields and not kind.model_fields[_FIELD].default
+def needs_asking(model_class: Any) -> bool:
+    """Return whether a model class can stream, and omits the usage from its streams by default."""
+    can_stream = model_class._stream is not BaseChatModel._stream
+    return can_stream and _FIELD in model_class.model_fields and not model_class.model_fields[_FIELD].default
 
 
 class AskingForUsage:
-    """Part of the type of a durable model that `needs_asking`. Callbacks and caches see one unchanged request."""
+    """A mixin that requests usage in a model's streams, and repeats a request without it if the server rejects that.
+
+    It overrides LangChain's innermost streaming methods, so callbacks and caches see one unchanged request.
+    """
 
     __slots__ = ()
 
     def _astream(self, *args: Any, **kwargs: Any) -> AsyncIterator[Any]:
-        plain = partial(super()._astream, *args, **kwargs)  # type: ignore[misc]
-        if (asking := _asking_copy(self, kwargs)) is None:
-            return plain()
-        return _request_to(self).stream(partial(asking._astream, *args, **kwargs), plain)
+        plain_stream = partial(super()._astream, *args, **kwargs)  # type: ignore[misc]
+        if (model_with_usage := _asking_copy(self, kwargs)) is None:
+            return plain_stream()
+        return _request_to(self).stream(partial(model_with_usage._astream, *args, **kwargs), plain_stream)
 
     def _stream(self, *args: Any, **kwargs: Any) -> Iterator[Any]:
-        plain = partial(super()._stream, *args, **kwargs)  # type: ignore[misc]
-        if (asking := _asking_copy(self, kwargs)) is None:
-            return plain()
-        return _request_to(self).stream_blocking(partial(asking._stream, *args, **kwargs), plain)
+        plain_stream = partial(super()._stream, *args, **kwargs)  # type: ignore[misc]
+        if (model_with_usage := _asking_copy(self, kwargs)) is None:
+            return plain_stream()
+        return _request_to(self).stream_blocking(partial(model_with_usage._stream, *args, **kwargs), plain_stream)
 
 
 def _asking_copy(model: Any, options: Mapping[str, Any]) -> Any:
     """None unless it is for us to ask."""
     is_set = _FIELD in model.model_fields_set and model.stream_usage is not None
-    own = {"extra_body": getattr(model, "extra_body", None), **getattr(model, "model_kwargs", {})}
-    if is_set or not asks_for_usage.get() or _has_choice(own | dict(options)):
+    model_options = {"extra_body": getattr(model, "extra_body", None), **getattr(model, "model_kwargs", {})}
+    if is_set or not asks_for_usage.get() or _has_choice(model_options | dict(options)):
         return None
     return model.model_copy(update={_FIELD: True})
 
 
 def _request_to(model: Any) -> UsageRequest:
+    """Return a `UsageRequest` that identifies the model by its server and name, to remember a rejection."""
     return UsageRequest((getattr(model, "openai_api_base", None), getattr(model, "model_name", None)))
 
 
 def _has_choice(options: Mapping[str, Any]) -> bool:
-    """Whether the options of a request say if it is to have usage."""
+    """Return whether the options of a request already say whether to include usage."""
     return options.get(_FIELD) is not None or "stream_options" in {*options, *(options.get("extra_body") or ())}
 
 
 def would_lose_usage(serialized: Mapping[str, Any], options: Mapping[str, Any]) -> bool:
-    """Whether a call, as a callback hears of it, would lack its usage only because we make it stream."""
+    """Return whether a model call would lack its usage only because osprotocol makes it stream.
+
+    A callback does not get the model itself. So this searches the `serialized` description and the invocation `options`
+    that LangChain passes to ``on_chat_model_start``, and finds the model's class by name.
+    """
     if asks_for_usage.get() or options.get("stream") or _has_choice(options):
         return False
-    fields = str(serialized.get("kwargs") or serialized.get("repr"))  # a class that is not serializable has the second
-    if _FIELD in fields or _RESPONSES_API.search(fields):
+    # LangChain describes a model that is not serializable by its ``repr`` instead of its ``kwargs``.
+    fields_text = str(serialized.get("kwargs") or serialized.get("repr"))
+    if _FIELD in fields_text or _RESPONSES_API.search(fields_text):
         return False
-    name = serialized.get("id", [""])[-1]
-    return any(kind.__name__ == name and needs_asking(kind) for kind in _subclasses(BaseChatModel))
+    class_name = serialized.get("id", [""])[-1]
+    return any(
+        model_class.__name__ == class_name and needs_asking(model_class) for model_class in _subclasses(BaseChatModel)
+    )
 
 
 def _subclasses(base: type[Any]) -> Iterator[type[Any]]:
-    for kind in base.__subclasses__():
-        yield kind
-        yield from _subclasses(kind)
+    for subclass in base.__subclasses__():
+        yield subclass
+        yield from _subclasses(subclass)

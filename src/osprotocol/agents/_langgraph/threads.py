@@ -1,7 +1,14 @@
-"""`Thread`: one call of a graph reads and writes the user's checkpointer in steps.
+"""`Thread`: makes steps of the reads and writes that one call of a graph makes on the user's checkpointer.
 
-The call starts from what it read on the first pass, whatever became of the thread since. Its checkpoints have new ids
-on each pass, so they stay in memory until it ends. Then they are stored in the journal, and written from there, once.
+A *thread* is LangGraph's term for the series of checkpoints of one conversation. It changes over time, but a replay
+must start from the state that the first pass saw, and must not append to the thread again. So a call has three stages:
+
+1. The step ``thread.read`` copies what the graph needs into the journal and into an in-memory checkpointer.
+2. The graph runs. Its new checkpoints have other ids in each pass, so they stay in memory, in a `CheckpointLog`.
+3. `Thread.save` records them in the step ``thread.checkpoints``, and the step ``thread.write`` writes those recorded
+   checkpoints to the user's checkpointer.
+
+`run_graph` and `_langchain/graphs.py` create a `Thread` for each call.
 """
 
 from __future__ import annotations
@@ -25,44 +32,53 @@ from osprotocol.agents._object_tokens import token_of
 from osprotocol.context import Context, current_context
 
 RESUME = "__resume__"
-"""The channel that has the answers of a task."""
+"""The channel in which LangGraph keeps the list of answers to a task's interrupts."""
 require_internal(RESUME in WRITES_IDX_MAP, "langgraph-checkpoint", f"the channel {RESUME}")
 
 
 def interrupts_in(writes: Sequence[tuple[str, Any]]) -> list[Interrupt]:
-    """The interrupts among the writes of a task."""
+    """Return the interrupts among a task's ``(channel, value)`` writes. They are in LangGraph's special channels."""
     lists = [value for channel, value in writes if channel in WRITES_IDX_MAP and isinstance(value, list | tuple)]
-    return [one for several in lists for one in several if isinstance(one, Interrupt)]
+    return [element for elements in lists for element in elements if isinstance(element, Interrupt)]
 
 
 class Questions(dict[str, dict[int, str]]):
-    """For each task that was resumed, the digest of the question that each of its answers is for."""
+    """The digest of the question that each answer belongs to, by task id and index of the answer.
 
-    def note(self, found: CheckpointTuple | None) -> CheckpointTuple | None:
-        """Note what the tasks of a checkpoint wait for, and return it."""
-        self.note_writes((found and found.pending_writes) or ())
-        return found
+    `answers.py` uses it to give each ``interrupt()`` the answer to its own question.
+    """
+
+    def note(self, checkpoint: CheckpointTuple | None) -> CheckpointTuple | None:
+        """Record the questions that the tasks of a checkpoint are waiting on, and return the checkpoint."""
+        self.note_writes((checkpoint and checkpoint.pending_writes) or ())
+        return checkpoint
 
     def note_writes(self, writes: Sequence[tuple[str, str, Any]]) -> None:
-        """Note the interrupts among writes, each of which has a task, a channel and a value."""
-        counts = {task: len(one) for task, channel, one in writes if channel == RESUME and isinstance(one, list)}
+        """Record the questions of the interrupts among ``(task id, channel, value)`` writes."""
+        # The answer to a pending question will be appended, so its index is the number of the task's answers so far.
+        answer_count_by_task = {
+            task: len(answers) for task, channel, answers in writes if channel == RESUME and isinstance(answers, list)
+        }
         for task, channel, value in writes:
-            for asked in interrupts_in([(channel, value)]):
-                self.setdefault(task, {})[counts.get(task, 0)] = digest_of(asked.value, as_shown=True)
+            for interrupt in interrupts_in([(channel, value)]):
+                self.setdefault(task, {})[answer_count_by_task.get(task, 0)] = digest_of(interrupt.value, as_shown=True)
 
 
 class OwnSaver(InMemorySaver):
-    """A checkpointer that lives for one pass. A graph that has one is left as it is."""
+    """An in-memory checkpointer that an adapter has created for one pass. A graph that has one is not wrapped again."""
 
 
 @dataclass
 class _Pass:
-    """What the calls of one pass through a workflow's code know of each other.
+    """The state that all `Thread` objects share in one pass through a workflow's code.
 
     Attributes:
-        suspended: calls whose stream the code has not read to its end.
-        restored: the threads that a checkpointer had lost.
-        first_ids: for the id of an interrupt, the one that it had on the first pass.
+        suspended: the calls whose stream has yielded a chunk, and has not been asked for the next one.
+        restored: the `Thread._place` of each thread that this pass has written again, because the checkpointer lacked
+            it.
+        first_ids: maps an interrupt's id in this pass to its id in the first pass, which is the one in the saved
+            thread.
+        questions: the questions of all interrupts that were read in this pass.
     """
 
     suspended: list[Thread] = field(default_factory=list)
@@ -75,17 +91,26 @@ _pass_by_context: WeakKeyDictionary[Context, _Pass] = WeakKeyDictionary()
 
 
 class Thread(BaseCheckpointSaver[Any]):
-    """Takes the place of a checkpointer for one call of a graph, in code that `ctx.host` runs. `save` ends it.
+    """Replaces the user's checkpointer for one call of a graph in hosted code. Call `save` when the graph has ended.
 
     Args:
         saver: the user's checkpointer.
-        deltas: the names of the graph's delta channels.
-        content: tells the call from others at the same time.
+        deltas: the names of the graph's delta channels. LangGraph rebuilds their values from earlier checkpoints.
+        content: data that distinguishes this call from concurrent ones, such as its input.
 
     Attributes:
-        id: the same on each pass, once the thread has been read.
-        interrupts: where the call has stopped, by the path of the task.
-        results: by the id of a task, what its steps returned. LangGraph writes that only after the edges.
+        id: a random id of this call that is the same in every pass; None until the first read.
+        interrupts: the interrupts at which the call has stopped, by the path of their task.
+        results: what the steps of each task have returned, by task id. `stopping.py` needs this after a cancel, because
+            LangGraph saves a task's result only after its edges have run.
+        _configurable: the ``configurable`` of the first read, which names the thread.
+        _namespace: the checkpoint namespace of the first read, which is that of the called graph.
+        _asked: the ``(namespace, checkpoint id)`` pairs that have been read. An id of None means the newest checkpoint.
+        _bases: what each read has copied from the user's checkpointer.
+        _journaled: the serialized values that the journal has from those reads, by digest. `save` omits them.
+        _log: the checkpoints and writes that this call has added.
+        _local: the in-memory checkpointer that answers the graph's reads.
+        _applied: how many entries of `_log` have been applied to `_local`.
     """
 
     def __init__(self, saver: BaseCheckpointSaver[Any], deltas: Collection[str] = (), content: Any = None) -> None:
@@ -116,19 +141,28 @@ class Thread(BaseCheckpointSaver[Any]):
         return self
 
     async def aget_tuple(self, config: Any) -> CheckpointTuple | None:
-        place = config["configurable"]
-        namespace, id = place.get("checkpoint_ns", ""), place.get("checkpoint_id")
+        """Return a checkpoint from memory, after reading it from the user's checkpointer if that may have it."""
+        configurable = config["configurable"]
+        namespace, id = configurable.get("checkpoint_ns", ""), configurable.get("checkpoint_id")
 
         async def read(log: CheckpointLog) -> None:
-            if found := await self.saver.aget_tuple(config):
-                counted = found.metadata.get("counters_since_delta_snapshot") or ()
-                await log.copy(self.saver, found, {*self._deltas, *counted})
+            if checkpoint := await self.saver.aget_tuple(config):
+                counted_deltas = checkpoint.metadata.get("counters_since_delta_snapshot") or ()
+                await log.copy(self.saver, checkpoint, {*self._deltas, *counted_deltas})
 
-        own = {entry["id"] for entry in self._log.entries}
+        added_ids = {entry["id"] for entry in self._log.entries}
         read_ids = {entry["id"] for base in self._bases for entry in base.entries}
-        # A subgraph that is named after its task has no past, unless that task comes from a checkpoint that was read.
-        is_new = ":" in namespace and not read_ids.issuperset((place.get("checkpoint_map") or {}).values())
-        if (namespace, id) not in self._asked and id not in own - read_ids and not (is_new and id is None):
+        # A subgraph whose namespace contains a task id has no saved checkpoints, unless that task comes from a
+        # checkpoint that was read. ``checkpoint_map`` has the checkpoint ids of the enclosing graphs.
+        is_new_subgraph = ":" in namespace and not read_ids.issuperset(
+            (configurable.get("checkpoint_map") or {}).values()
+        )
+        # Skip the read if it was made before, if this call created the checkpoint, or if the subgraph is new.
+        if (
+            (namespace, id) not in self._asked
+            and id not in added_ids - read_ids
+            and not (is_new_subgraph and id is None)
+        ):
             self._asked.add((namespace, id))
             await self._read(config, read)
         start, self._applied = self._applied, len(self._log.entries)
@@ -137,56 +171,61 @@ class Thread(BaseCheckpointSaver[Any]):
 
     async def alist(self, config: Any, **options: Any) -> AsyncIterator[CheckpointTuple]:
         async def read(log: CheckpointLog) -> None:
-            whole = {"configurable": {**config["configurable"], "checkpoint_id": None}}
+            whole_thread = {"configurable": {**config["configurable"], "checkpoint_id": None}}
             # A delta channel needs the checkpoints before those that are asked for.
-            listed = self.saver.alist(whole) if self._deltas else self.saver.alist(config, **options)
-            for found in reversed([one async for one in listed]):
-                await log.copy(self.saver, found, ())
+            listed = self.saver.alist(whole_thread) if self._deltas else self.saver.alist(config, **options)
+            for checkpoint in reversed([checkpoint async for checkpoint in listed]):
+                await log.copy(self.saver, checkpoint, ())
 
         await self._read(config, read)
-        async for one in self._local.alist(config, **options):
-            yield one
+        async for checkpoint in self._local.alist(config, **options):
+            yield checkpoint
 
     async def aget_delta_channel_history(self, *, config: Any, channels: Sequence[str]) -> Any:
         return await self._local.aget_delta_channel_history(config=config, channels=channels)
 
     async def aput(self, config: Any, checkpoint: Any, metadata: Any, new_versions: Any) -> Any:
-        place = config["configurable"]
-        namespace, known = place.get("checkpoint_ns", ""), get_checkpoint_metadata(config, metadata)
-        self._log.put(namespace, place.get("checkpoint_id"), checkpoint, known, new_versions)
-        saved = {"thread_id": place["thread_id"], "checkpoint_ns": namespace, "checkpoint_id": checkpoint["id"]}
+        configurable = config["configurable"]
+        namespace, full_metadata = configurable.get("checkpoint_ns", ""), get_checkpoint_metadata(config, metadata)
+        self._log.put(namespace, configurable.get("checkpoint_id"), checkpoint, full_metadata, new_versions)
+        saved = {"thread_id": configurable["thread_id"], "checkpoint_ns": namespace, "checkpoint_id": checkpoint["id"]}
         return {"configurable": saved}
 
     async def aput_writes(
         self, config: Any, writes: Sequence[tuple[str, Any]], task_id: str, task_path: str = ""
     ) -> None:
-        place = config["configurable"]
-        namespace = place.get("checkpoint_ns", "")
-        self._log.put_writes(namespace, place["checkpoint_id"], writes, task_id, task_path)
+        configurable = config["configurable"]
+        namespace = configurable.get("checkpoint_ns", "")
+        self._log.put_writes(namespace, configurable["checkpoint_id"], writes, task_id, task_path)
         if namespace == self._namespace and (interrupts := interrupts_in(writes)):
             self.interrupts[task_path] = interrupts
 
     async def _read(self, config: Any, read: Callable[[CheckpointLog], Awaitable[None]]) -> None:
+        """Run `read`, which copies checkpoints into a log, as a step, and load the recorded log into memory.
+
+        Inside another step, `read` is called directly.
+        """
         namespace = config["configurable"].get("checkpoint_ns", "")
         if self.id is None:
             self._configurable, self._namespace = dict(config["configurable"]), namespace
 
         async def body() -> dict[str, Any]:
+            # The code may be in the middle of another call's stream on this thread, and expects to see its progress.
             for other in self._pass.suspended:
                 if other is not self and other._place == self._place:
                     await other.write_unfinished()
             await read(log := CheckpointLog(self.serde))
             return {"id": random_uuid(), "log": log.dump()}
 
-        # The id of the thread is no part of the call: the code may make a random one on each pass.
+        # The thread id must not identify the step, because the code may generate a random one in each pass.
         call = None if self.id is None else {"id": self.id, "namespace": namespace}
         content = [str(self._configurable["thread_id"]), self._content]
-        found = await (
+        outcome = await (
             as_step("thread.read", call, body, raises=(Exception,), content=content) if is_hosted() else body()
         )
-        self.id = self.id or found["id"]
-        self._bases.append(base := CheckpointLog(self.serde, **found["log"]))
-        if is_hosted():  # a replay does not have what was read within another step
+        self.id = self.id or outcome["id"]
+        self._bases.append(base := CheckpointLog(self.serde, **outcome["log"]))
+        if is_hosted():  # The journal does not have what was read inside another step.
             self._journaled |= base.values
         await base.apply(self._local, self._configurable)
 
@@ -194,81 +233,102 @@ class Thread(BaseCheckpointSaver[Any]):
 
     @property
     def _place(self) -> str:
+        """A string that identifies the checkpointer object and the thread in it."""
         return f"{self._token} {self._configurable.get('thread_id')}"
 
     async def save(self, *, has_failed: bool = False, is_stopped: bool = False) -> str | None:
-        """Write the checkpoints of the call, unless an earlier pass did. Returns the id of the last one.
+        """Write the call's checkpoints to the user's checkpointer, unless an earlier pass has done so.
 
-        What a call that `has_failed` writes does not stand for what its retry has to write. One that `is_stopped` was
-        cancelled.
+        Args:
+            has_failed: whether the graph raised. The steps then have another identity, so that a retry of the run does
+                not reuse them in place of its own.
+            is_stopped: whether the graph was cancelled.
+
+        Returns:
+            The id of the last checkpoint, or None if the call has added none.
         """
         if not self._log.entries:
             return None
-        known, call = self._journaled, [self.id, "failed"] if has_failed else self.id
-        interrupts = [one for _, several in sorted(self.interrupts.items()) for one in several]
+        journaled_values, call = self._journaled, [self.id, "failed"] if has_failed else self.id
+        interrupts = [
+            interrupt for _, task_interrupts in sorted(self.interrupts.items()) for interrupt in task_interrupts
+        ]
 
         def named(name: str) -> str:
             return stopped_turn_name(name) if is_stopped else name
 
         async def record() -> dict[str, Any]:
-            return {"log": self._log.dump(known), "interrupts": [one.id for one in interrupts]}
+            return {"log": self._log.dump(journaled_values), "interrupts": [interrupt.id for interrupt in interrupts]}
 
         async def write() -> str:
             await self._write(log)
             return self._place
 
-        found = await as_step(named("thread.checkpoints"), call, record)
-        log = CheckpointLog(self.serde, found["log"]["entries"], known | found["log"]["values"])
-        for interrupt, id in zip(interrupts, found["interrupts"], strict=False):
+        recorded = await as_step(named("thread.checkpoints"), call, record)
+        log = CheckpointLog(self.serde, recorded["log"]["entries"], journaled_values | recorded["log"]["values"])
+        # The saved thread has the interrupt ids of the first pass. Give those to the caller's interrupt objects, and
+        # keep the mapping for `resuming`.
+        for interrupt, id in zip(interrupts, recorded["interrupts"], strict=False):
             self._pass.first_ids[interrupt.id], interrupt.id = id, id
-        last = log.last_id(self._namespace)
-        if await as_step(named("thread.write"), call, write, raises=(Exception,)) != self._place and last is not None:
-            head = await self._head()
-            if head is None or head < last or (head == last and self._place in self._pass.restored):
+        last_id = log.last_id(self._namespace)
+        # If the recorded write went to another checkpointer object or thread, for example to one in memory before a
+        # restart, write again unless this one is up to date. Checkpoint ids sort by time. An equal id is not enough on
+        # a restored thread, because this call may only have added writes to that checkpoint.
+        if (
+            await as_step(named("thread.write"), call, write, raises=(Exception,)) != self._place
+            and last_id is not None
+        ):
+            head_id = await self._head()
+            if head_id is None or head_id < last_id or (head_id == last_id and self._place in self._pass.restored):
                 self._pass.restored.add(self._place)
                 await self._write(log)
-        return last
+        return last_id
 
     @property
     def latest(self) -> Any:
-        """The config of the call's newest checkpoint; None if it has written nothing."""
-        place = {"thread_id": self._configurable.get("thread_id"), "checkpoint_ns": self._namespace}
-        return {"configurable": place} if self._log.entries else None
+        """The config that selects the call's newest checkpoint; None if the call has written nothing."""
+        configurable = {"thread_id": self._configurable.get("thread_id"), "checkpoint_ns": self._namespace}
+        return {"configurable": configurable} if self._log.entries else None
 
     @property
     def in_memory(self) -> OwnSaver:
-        """The checkpoints as of the last read. Reading them makes no step."""
+        """The in-memory checkpointer, as of the last read. Reading from it makes no step."""
         return self._local
 
     def resuming(self, given: Any) -> Any:
-        """The input of the call. If it answers interrupts by their ids, it has those that the thread knows."""
+        """Return the input for the call. If it answers interrupts by id, use the ids that the saved thread has."""
         if not isinstance(given, Command) or not isinstance(given.resume, dict):
             return given
         resume = {self._pass.first_ids.get(key, key): answer for key, answer in given.resume.items()}
         return Command(graph=given.graph, update=given.update, resume=resume, goto=given.goto)
 
     def suspend(self) -> None:
-        """The code has a chunk of the stream, and may read the thread before it asks for the next one, or never ask."""
+        """Note that the call's stream is yielding a chunk. The code may now read the thread, or abandon the stream."""
         self._pass.suspended.append(self)
 
     def proceed(self) -> None:
-        """The code asks for the next chunk."""
+        """Note that the code has asked for the stream's next chunk, which ends `suspend`."""
         self._pass.suspended.remove(self)
 
     async def write_unfinished(self) -> None:
-        """Write the checkpoints that there are so far, unless the thread has moved on, as it has on replay."""
+        """Write the checkpoints so far without a step, unless the thread has newer ones, as it does on replay."""
         ids = {entry["id"] for log in (*self._bases, self._log) for entry in log.entries}
         if self._log.entries and await self._head() in (None, *ids):
             await self._write(self._log)
 
     async def _head(self) -> str | None:
-        found = await self.saver.aget_tuple(self._config(self._namespace, None))
-        return None if found is None else found.checkpoint["id"]
+        """Return the id of the thread's newest checkpoint in the user's checkpointer, or None if it has none."""
+        newest = await self.saver.aget_tuple(self._config(self._namespace, None))
+        return None if newest is None else newest.checkpoint["id"]
 
     async def _write(self, log: CheckpointLog) -> None:
+        """Write a log to the user's checkpointer, preceded by any checkpoints that were read and that it now lacks."""
         for base in self._bases:
-            last = base.entries[-1] if base.entries else None
-            if last and await self.saver.aget_tuple(self._config(last["namespace"], last["id"])) is None:
+            last_entry = base.entries[-1] if base.entries else None
+            if (
+                last_entry
+                and await self.saver.aget_tuple(self._config(last_entry["namespace"], last_entry["id"])) is None
+            ):
                 await base.apply(self.saver, self._configurable)
         await log.apply(self.saver, self._configurable)
 

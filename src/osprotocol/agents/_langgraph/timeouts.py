@@ -1,4 +1,9 @@
-"""The `timeout` of `Durable` in a node. It limits each call of the model or tool, so that middleware can catch it."""
+"""Applies the `timeout` of `Durable` to each model or tool call inside a node's step.
+
+In `run_graph`, a node and its middleware are one step. A timeout on the whole step could not be caught by middleware
+that retries or falls back, so it applies to single calls instead. `steps.py` wraps the node in `timing_calls`, and
+`Durable` (`agents/langchain.py`) makes each call through `timed_call`.
+"""
 
 from __future__ import annotations
 
@@ -19,25 +24,27 @@ from osprotocol.protocol.timeout import Timeout
 T = TypeVar("T")
 _timeouts: ContextVar[TimedCalls | None] = ContextVar("osprotocol_langgraph_timeouts", default=None)
 _undos: ContextVar[list[Callable[[], None]] | None] = ContextVar("osprotocol_langgraph_undos", default=None)
+"""The callbacks that `on_call_timeout` has registered for the running `timed_call`."""
 
 
 @contextmanager
 def timing_calls(timeout: Timeout | None) -> Iterator[None]:
-    """Around the code of a node's step: give each `timed_call` in it this timeout."""
+    """Give each `timed_call` in the block this timeout, or none for None. Use it around the code of a node's step."""
     timeouts = None if timeout is None else call_timeouts_of(current_step(), timeout.ms)
     try:
         with setting(_timeouts, timeouts):
             yield
-    except GraphBubbleUp:  # an interrupt or a jump is no failure
+    except GraphBubbleUp:  # LangGraph raises this for an interrupt or a command to a parent graph.
         raise
     except Exception:
         if timeouts is not None:
+            # If one of its calls has timed out, the failing step now counts as cut off.
             timeouts.note_failure()
         raise
 
 
 async def timed_call(call: Callable[[], Awaitable[T]]) -> T:
-    """Call a model or a tool, within the timeout of the node that runs here, if it has one.
+    """Call a model or tool within the timeout of the current node, if it has one, and return the result.
 
     Raises:
         StepTimedOutError: the call took too long.
@@ -46,23 +53,23 @@ async def timed_call(call: Callable[[], Awaitable[T]]) -> T:
     if timeouts is None:
         return await call()
 
-    undos: list[Callable[[], None]] = []
+    callbacks: list[Callable[[], None]] = []
 
     async def guarded_call() -> T:
-        # The calls of an agent that a tool runs are part of this call.
-        with setting(_timeouts, None), setting(_undos, undos), stopping_nested_nodes():
+        # If a tool runs an agent, that agent's calls count toward this call and get no timeouts of their own.
+        with setting(_timeouts, None), setting(_undos, callbacks), stopping_nested_nodes():
             return await call()
 
     try:
         return await timeouts.run(guarded_call)
     except StepTimedOutError:
-        for undo in undos:
-            undo()
+        for callback in callbacks:
+            callback()
         raise
 
 
-def on_call_timeout(undo: Callable[[], None]) -> None:
-    """Call a function if the `timed_call` that runs here times out. The call itself sees only a cancel."""
-    undos = _undos.get()
-    if undos is not None:
-        undos.append(undo)
+def on_call_timeout(callback: Callable[[], None]) -> None:
+    """Register a callback for a timeout of the running `timed_call`, if any. The call itself only sees a cancel."""
+    callbacks = _undos.get()
+    if callbacks is not None:
+        callbacks.append(callback)

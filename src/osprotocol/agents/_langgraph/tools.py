@@ -1,4 +1,11 @@
-"""The calls of a `ToolNode`. Each has a record, and one with a result does not run again with its node."""
+"""Records each tool call of a `ToolNode`, so that a finished call is skipped when the node runs again.
+
+A `ToolNode` makes several calls at once inside one step. If one of them is interrupted or fails, or the worker crashes,
+the whole node runs again. So each call commits its result to a record of its own, together with its changes to the
+state and the context. A later execution returns the recorded result and repeats those changes.
+
+`steps.py` puts a `NodeTools` into `node_tools` for each execution, and the copied graph calls its `invoke`.
+"""
 
 from __future__ import annotations
 
@@ -26,23 +33,33 @@ from osprotocol.agents._langgraph.store import StepStore
 from osprotocol.agents._langgraph.values import GraphValues
 from osprotocol.agents._mcp_sessions import call_on
 
-# Its public hook, awrap_tool_call, would displace a sync guard and turn unhandled errors into results.
+# This module overrides a private method of `ToolNode`. The public hook, `awrap_tool_call`, would displace the user's
+# synchronous wrapper, and would turn unhandled errors into results.
 require_internal(hasattr(ToolNode, "_arun_one"), "langgraph-prebuilt", "ToolNode._arun_one")
 require_internal(hasattr(ToolNode, "_extract_state"), "langgraph-prebuilt", "ToolNode._extract_state")
 _VALUES = GraphValues()
 node_tools: ContextVar[NodeTools] = ContextVar("osprotocol_langgraph_tools")
 
 
-def state_for_tools(node: ToolNode, given: Any, config: Any) -> Any:
+def state_for_tools(node: ToolNode, node_input: Any, config: Any) -> Any:
     """The state that tools get. An agent sends its `ToolNode` only the calls, and that reads the state itself."""
-    return node._extract_state(given, config) if isinstance(given, list) else given
+    return node._extract_state(node_input, config) if isinstance(node_input, list) else node_input
 
 
 @dataclass
 class NodeTools:
-    """The calls in one execution of a node, with the live objects (`roots`) and the `effects` of its step.
+    """Runs the tool calls in one execution of a node.
 
-    `running` has the ends of the executions of that node side by side. An agent makes one for each call.
+    Attributes:
+        name: the name of the node's step.
+        calls: names the calls and finds their records.
+        answers: the answers to the node's interrupts.
+        roots: the live objects that tools may change, by names such as ``context`` and ``state['cart']``.
+        send: writes to the graph's state, and records the write with the step.
+        effects: the effects that are stored with the step; see `NodeStep` in `steps.py`.
+        running: a future for each concurrent execution of this node, which completes when that execution ends. An agent
+            starts one execution for each tool call.
+        _skipped: the finished calls whose changes have yet to be repeated.
     """
 
     name: str
@@ -56,11 +73,15 @@ class NodeTools:
 
     @cached_property
     def _shared(self) -> dict[str, ChangeTracker]:
+        """A change tracker for each of the `roots`, by name."""
         run = this_run()
         return {name: run.track_changes(name, root, reports_losses=True) for name, root in self.roots.items()}
 
     async def invoke(self, node: Any, state: Any, config: Any) -> Any:
-        """Run a `ToolNode`. An interrupt or an error waits for the other calls, which it would leave behind."""
+        """Run a `ToolNode` and return its update.
+
+        Before raising an interrupt or an error, wait for the node's other executions, which would otherwise be cut off.
+        """
         self.running.add(ended := asyncio.get_running_loop().create_future())
         try:
             try:
@@ -74,58 +95,85 @@ class NodeTools:
             raise
 
     async def _invoke(self, node: Any, state: Any, config: Any) -> Any:
-        own, places, tasks = copy.copy(node), count(), set[Any]()
+        """Run a copy of a `ToolNode` whose calls go through `_result`. If one call raises, wait for the others."""
+        node_copy, call_indexes, tasks = copy.copy(node), count(), set[Any]()
 
-        def begin(asked: Any, *args: Any) -> Awaitable[Any]:  # for all calls, before the first one runs
-            call = self._find(f"{next(places)} {digest_of([asked['name'], asked['args']])}", asked)
+        # `ToolNode` calls this for every tool call before it awaits any. It is not async, so all finished calls are
+        # known before the first tool runs.
+        def begin(asked: Any, *args: Any) -> Awaitable[Any]:
+            call = self._find(f"{next(call_indexes)} {digest_of([asked['name'], asked['args']])}", asked)
             server = server_of(node.tools_by_name.get(asked["name"]))
             return self._result(call, partial(call_on, server, partial(node._arun_one, asked, *args)), state, tasks)
 
-        own._arun_one, own.afunc = begin, MethodType(node.afunc.__func__, own)
+        # `afunc` is bound to the original node, so bind it again to the copy.
+        node_copy._arun_one, node_copy.afunc = begin, MethodType(node.afunc.__func__, node_copy)
         try:
-            return await own.ainvoke(state, config)
+            return await node_copy.ainvoke(state, config)
         except Exception:
             await asyncio.gather(*tasks - {asyncio.current_task()}, return_exceptions=True)
             raise
 
-    def _find(self, place: str, asked: Any) -> ModelCall:
-        if place not in self.calls.by_place:
-            call = self.calls.by_place[place] = ModelCall(place, asked, self.calls.visit.record(place))
+    def _find(self, record_id: str, tool_call: Any) -> ModelCall:
+        """Return the call with this record id, creating it on first use.
+
+        The call counts as finished if its record has a result, and the answers that it used are still the same. A fork
+        of the run may have other answers.
+        """
+        if record_id not in self.calls.by_place:
+            call = self.calls.by_place[record_id] = ModelCall(record_id, tool_call, self.calls.visit.record(record_id))
             if "result" in (fields := call.record.fields) and self.answers.use(fields["used"].get("answers", ())):
                 call.is_finished, call.used = True, fields["used"]
                 self._skipped.append(call)
-        return self.calls.by_place[place]
+        return self.calls.by_place[record_id]
 
     async def _result(self, call: ModelCall, run: Callable[[], Awaitable[Any]], state: Any, tasks: set[Any]) -> Any:
+        """Return the recorded result of a finished call, or else call `run` and commit the result to the record.
+
+        `tasks` collects the asyncio tasks of all calls, so that `_invoke` can wait for them.
+        """
         tasks.add(asyncio.current_task())
+        # The first call to get here repeats the changes of all skipped calls, in the order in which they finished.
         skipped, self._skipped = self._skipped, []
-        for one in sorted(skipped, key=lambda one: one.record.fields["order"]):
-            self._restore(one)
+        for skipped_call in sorted(skipped, key=lambda skipped_call: skipped_call.record.fields["order"]):
+            self._restore(skipped_call)
         if isinstance(store := get_runtime().store, StepStore):
             await store.restore(self.effects["writes"])
         if call.is_finished:
             return with_state(_VALUES.load(call.record.fields["result"]), state)
-        for shared in self._shared.values():
+        for change_tracker in self._shared.values():
+            # Concurrent calls must be watched to tell their changes apart. For a single call, `begin` is cheaper.
             if len(self.calls.by_place) > 1:
-                run = partial(shared.watch, call.place, run)
+                run = partial(change_tracker.watch, call.place, run)
             else:
-                shared.begin(call.place)
+                change_tracker.begin(call.place)
         with setting(model_call, call):
             result = await run()
-        stored = call.record.commit(
+        committed = call.record.commit(
             result=_VALUES.dump(without_state(result, state)),
             used=call.used,
-            changes={name: found for name, one in self._shared.items() if (found := one.record(call.place, self.name))},
-            order=sum(one.is_finished for one in self.calls.by_place.values()),
+            changes={
+                name: changes
+                for name, tracker in self._shared.items()
+                if (changes := tracker.record(call.place, self.name))
+            },
+            order=sum(other_call.is_finished for other_call in self.calls.by_place.values()),
             execution=self.calls.visit.executions,
         )
         call.is_finished = True
-        await asyncio.wrap_future(stored)
+        await asyncio.wrap_future(committed)
         return result
 
     def _restore(self, call: ModelCall) -> None:
-        """Do what it did besides returning. An interrupt resets the state; a crash or a retry also the context."""
+        """Repeat the side effects of a skipped call on the live objects, the store and the state.
+
+        Which changes to live objects are missing depends on why the node runs again:
+
+        - After a crash or a retry of the run, the execution that made the call is lost, so all of them are missing.
+        - After an interrupt, LangGraph has reset the state, but the context still has its changes.
+        - When LangGraph's retry policy repeats the node, the objects still have all changes.
+        """
         visit, info = self.calls.visit, get_runtime().execution_info
+        # An execution that was recorded has a lower number than this one. Otherwise this execution replaces it.
         if is_lost := call.record.fields["execution"] >= visit.executions:
             call.record.update(execution=visit.executions)
             self.effects["writes"] += call.used.get("writes", ())

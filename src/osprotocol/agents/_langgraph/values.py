@@ -1,4 +1,9 @@
-"""`GraphValues`: what models, tools and nodes of LangChain give, as JSON and back."""
+"""Converts the results of LangChain's models, tools and nodes to JSON data and back.
+
+These results have no declared type, so the stored form says what each value is. Plain JSON stays as it is. Anything
+else becomes a dict with a tag, such as ``{"langchain": "tuple", "items": [1, 2]}``. Journals contain these forms, so
+`GraphValues.load` must keep reading all of them.
+"""
 
 from __future__ import annotations
 
@@ -13,16 +18,17 @@ from osprotocol.codec import StepCodec
 from osprotocol.errors import InvalidValueError, OSProtocolError
 
 _KIND = "langchain"
+"""The key that holds the tag of a stored value."""
 _MESSAGES = frozenset(
     getattr(messages, f"{role}Message{part}")
     for role in ("AI", "Chat", "Function", "Human", "System", "Tool")
     for part in ("", "Chunk")
 )
-"""The classes that `messages_from_dict` knows by their type."""
+"""The message classes that LangChain's `messages_from_dict` can rebuild from their ``type``."""
 
 
 class GraphValues(StepCodec[Any]):
-    """Any ordinary value with its type. JSON stays as it is, and messages have LangChain's own form."""
+    """The codec for values of a graph. It preserves their types, and stores messages in LangChain's own form."""
 
     def dump(self, value: Any) -> Any:
         try:
@@ -32,15 +38,19 @@ class GraphValues(StepCodec[Any]):
 
     def load(self, data: Any) -> Any:
         if isinstance(data, list):
-            return [self.load(one) for one in data]
+            return [self.load(element) for element in data]
         if not isinstance(data, dict):
             return data
         match data.get(_KIND):
             case "message":
                 return messages.messages_from_dict([data])[0]
             case "command":
-                found = self.load(data["fields"])  # a ToolNode compares `graph` by identity
-                return Command(**found | ({"graph": Command.PARENT} if found.get("graph") == Command.PARENT else {}))
+                # A `ToolNode` compares `graph` with `Command.PARENT` by identity, so an equal string is not enough.
+                command_fields = self.load(data["fields"])
+                return Command(
+                    **command_fields
+                    | ({"graph": Command.PARENT} if command_fields.get("graph") == Command.PARENT else {})
+                )
             case "send":
                 options = {"timeout": self.load(data["timeout"])} if "timeout" in data else {}
                 return Send(data["node"], self.load(data["arg"]), **options)
@@ -49,35 +59,37 @@ class GraphValues(StepCodec[Any]):
             case "tuple":
                 return tuple(self.load(data["items"]))
             case "dict":
-                return {name: self.load(one) for name, one in data["items"].items()}
+                return {name: self.load(element) for name, element in data["items"].items()}
             case "value":
                 return load_tagged(data["value"])
             case _:
-                return {name: self.load(one) for name, one in data.items()}
+                return {name: self.load(element) for name, element in data.items()}
 
 
 class WithEffects(GraphValues):
-    """For one step that returns a dict: what else it did to its graph is stored with its result, or with its error.
+    """The codec for one step that returns a dict. It stores the step's side effects with its result or its error.
 
     Args:
-        **effects: lists of JSON. The step adds to them, and loading its outcome fills them.
+        **effects: lists of JSON data, which are shared with the caller. The step appends to them, and loading its
+            outcome replaces their contents, so the caller can repeat the effects on replay.
     """
 
     def __init__(self, **effects: list[Any]) -> None:
         self._effects = effects
 
     def dump(self, value: Any) -> Any:
-        effects = {name: one for name, one in self._effects.items() if one}
+        effects = {name: entries for name, entries in self._effects.items() if entries}
         return {**super().dump(value), "effects": effects} if effects else super().dump(value)
 
     def load(self, data: Any) -> Any:
         if isinstance(data, dict) and "effects" in data:
             for name, stored in data["effects"].items():
                 self._effects[name][:] = stored
-            data = {name: one for name, one in data.items() if name != "effects"}
+            data = {name: value for name, value in data.items() if name != "effects"}
         return GraphValues().load(data)
 
     def dump_error(self, error: Exception) -> Any:
+        """Return the error together with the effects, or None to have the error stored in the default way."""
         if not any(self._effects.values()) or isinstance(error, OSProtocolError):
             return None
         try:
@@ -91,17 +103,22 @@ class WithEffects(GraphValues):
 
 
 def _dump(value: Any, path: str) -> Any:
+    """Return a value as JSON data. `path` locates the value for error messages, as in ``$.messages[0]``."""
     kind: Any = type(value)
     if kind is list or kind is tuple:
-        items = [_dump(one, f"{path}[{index}]") for index, one in enumerate(value)]
+        items = [_dump(element, f"{path}[{index}]") for index, element in enumerate(value)]
         return items if kind is list else {_KIND: "tuple", "items": items}
     if kind is dict and all(type(name) is str for name in value):
-        named = {name: _dump(one, f"{path}.{name}") for name, one in value.items()}
-        return {_KIND: "dict", "items": named} if _KIND in named else named
+        dumped_by_name = {name: _dump(element, f"{path}.{name}") for name, element in value.items()}
+        # A dict that happens to have the tag's key is wrapped, so that it is not mistaken for a tagged value.
+        return {_KIND: "dict", "items": dumped_by_name} if _KIND in dumped_by_name else dumped_by_name
     if kind in _MESSAGES and _is_json(data := dict(value)):
         return {_KIND: "message", "type": value.type, "data": data}
     if kind is Command:
-        return {_KIND: "command", "fields": _dump({one.name: getattr(value, one.name) for one in fields(value)}, path)}
+        return {
+            _KIND: "command",
+            "fields": _dump({field.name: getattr(value, field.name) for field in fields(value)}, path),
+        }
     if kind is Send:
         options = {} if value.timeout is None else {"timeout": _dump(value.timeout, path)}
         return {_KIND: "send", "node": value.node, "arg": _dump(value.arg, f"{path}.arg"), **options}
@@ -111,14 +128,16 @@ def _dump(value: Any, path: str) -> Any:
 
 
 def _is_json(value: Any) -> bool:
+    """Return whether a value is plain JSON that can be stored without any tag."""
     if type(value) is dict:
-        return all(type(name) is str and _is_json(one) for name, one in value.items())
+        return all(type(name) is str and _is_json(element) for name, element in value.items())
     if type(value) is list:
         return all(map(_is_json, value))
     return value is None or (type(value) in (str, int, float, bool) and dump_tagged(value) is value)
 
 
 def _leaf(value: Any, path: str) -> Any:
+    """Return any other value in osprotocol's general tagged form, or unchanged if it needs no tag."""
     try:
         data = dump_tagged(value)
     except UnstorableError as error:
