@@ -1,4 +1,12 @@
-"""`run_claude`: sessions of the Claude Agent SDK that survive crashes, and ask people about their tools."""
+"""`run_claude`: sessions of the Claude Agent SDK that survive crashes, and ask people about their tools.
+
+The SDK runs Claude in a separate process, which calls the model and the tools itself, so those calls cannot be separate
+steps. Instead, one step runs the session until it ends, or until a hook *defers* a call that needs an approval, which
+ends the process. This module has the loop that asks people and then resumes the session in the next step.
+
+`_claude/session.py` executes the steps. There, a `Turn` is the state of one call of `run_claude`, and a `Part` is the
+result of one step, including the new entries of the session's files. A `Part` is unrelated to the parts of a stream.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +38,7 @@ from osprotocol.context import Context
 
 
 class _Earlier(list[Part]):
-    """The parts of all sessions in this pass, for a next turn on a machine that lacks their files."""
+    """The step results of all sessions in this pass, from which a later turn restores missing session files."""
 
 
 async def run_claude(
@@ -67,40 +75,59 @@ async def run_claude(
     """
     options = options or ClaudeAgentOptions()
     if options.mcp_servers:
+        # `ClosedOver` must find the tools' functions inside an in-process MCP server. Check that it can with this SDK.
         probe = tool("probe", "", {})(lambda _: None)
         is_found = ClosedOver(create_sdk_mcp_server("probe", tools=[probe])).has_found(probe.handler)
         require_internal(is_found, "claude-agent-sdk", "a server that shows the functions of its tools")
+    # Track the workflow's variables that the user's callbacks can change, so that a replay repeats the changes.
     variables = ClosedOver(options.hooks, options.can_use_tool, options.mcp_servers, options.stderr, on_message)
-    earlier = this_run().local(_Earlier)
-    turn = Turn(prompt, options, policy, on_message, stream, variables, list(earlier))
-    past = turn.past
-    told: Any = {"prompt": prompt}
+    all_parts = this_run().local(_Earlier)
+    turn = Turn(prompt, options, policy, on_message, stream, variables, list(all_parts))
+    turn_parts = turn.past
+    # This value identifies the next step in the journal, by what Claude is told. `turn` holds the actual input.
+    step_call: Any = {"prompt": prompt}
     while True:
         with variables.restored():
             part: Part = await as_step(
                 "claude",
-                told,
+                step_call,
                 partial(variables.watch, turn.next_part),
                 codec=Parts(),
                 settings={"at_most_once": at_most_once},
                 raises=(Exception,),
                 shared=variables.shared,
-                content=[prompt, past[-1].result.session_id if past else options.system_prompt],
+                # A replay uses the content to tell concurrent sessions apart.
+                content=[prompt, turn_parts[-1].result.session_id if turn_parts else options.system_prompt],
             )
-        past.append(part)
-        earlier.append(part)
+        turn_parts.append(part)
+        all_parts.append(part)
+        # Another step follows without a decision. It raises the session's error, so that a retry keeps the work up to
+        # here, or it resumes a call that an interruption has left open.
         if part.has_failed or part.has_more:
-            turn.decision, told = None, {"prompt": CONTINUE}
+            turn.decision, step_call = None, {"prompt": CONTINUE}
             continue
-        held = part.result.deferred_tool_use
-        # A hook of the user's may defer a call too. That one is for the caller, as it is with `query`.
-        if held is None or not part.is_for_people:
-            return added_up([one.result for one in past])
-        rules = ALLOW_ALL if policy is None else policy
+        deferred_call = part.result.deferred_tool_use
+        # The turn is over, unless the policy has deferred a call. A call that the user's own hook has deferred is
+        # returned to the caller, as it is by the SDK's `query`.
+        if deferred_call is None or not part.is_for_people:
+            return added_up([past_part.result for past_part in turn_parts])
+        effective_policy = ALLOW_ALL if policy is None else policy
+        # `part.call` is the response and the call's place in it. They alone identify the record that the step used, so
+        # the tool and the arguments are left empty.
         record = None if part.call is None else CallRecord.in_step(part.call[0], part.call[1], "", None)
-        verdict = Verdict(rules, held.name, held.input, rule_for(rules, held.name, held.input), held.id, record=record)
+        verdict = Verdict(
+            effective_policy,
+            deferred_call.name,
+            deferred_call.input,
+            rule_for(effective_policy, deferred_call.name, deferred_call.input),
+            deferred_call.id,
+            record=record,
+        )
         with about(part.result.session_id):
-            ask_people = partial(ask, ctx, tool=held.name, arguments=held.input, edit={"type": "object"})
+            # Approvers may change the arguments to any JSON object.
+            ask_people = partial(
+                ask, ctx, tool=deferred_call.name, arguments=deferred_call.input, edit={"type": "object"}
+            )
             decision = await outcome_of(verdict, ask_people)
         turn.decision = decision
-        told = {"tool": held.name, "allowed": decision.allowed, "arguments": decision.arguments}
+        step_call = {"tool": deferred_call.name, "allowed": decision.allowed, "arguments": decision.arguments}

@@ -1,4 +1,15 @@
-"""`Durable` for LangChain and Deep Agents: agents that survive crashes, and ask people about their tools."""
+"""`Durable` for LangChain and Deep Agents: agents that survive crashes, and ask people about their tools.
+
+`Durable` is middleware, and LangChain calls its `awrap_model_call` and `awrap_tool_call` around each model request and
+tool call. The first swaps in a model whose requests are steps (`_langchain/model.py`). The second calls `_try`, which
+applies the policy in `_permit`, and then runs the tool as a step (`_langchain/tools.py`), or in a nested `ctx.host` if
+the tool runs another agent.
+
+*Earlier* middleware precedes `Durable` in the agent's list and wraps it; *later* middleware runs inside it. Earlier
+middleware may block a call, or pass it on several times; each time is a *try*. `ToolGuards` (`_langchain/guards.py`)
+records those tries and the middleware's answer, so that a replay agrees with the first pass. A *notice* is text that
+tells the model about a denial or an edit.
+"""
 
 from __future__ import annotations
 
@@ -60,16 +71,21 @@ from osprotocol.errors import WorkflowDefinitionError
 
 __all__ = ["Durable", "durable_model"]
 
+# Patch LangGraph's graphs for agents in hosted code; see `_langchain/graphs.py`.
 install()
 
 
 class _Try(NamedTuple):
-    """One try of a tool call, as earlier middleware hands it on.
+    """One try of a tool call, as earlier middleware has passed it to `Durable`.
 
     Attributes:
-        tool: its name, which later middleware may change in the request.
-        content: tells it from equal calls in other conversations.
-        history: looks it up in the journal, given the arguments that it runs with.
+        tool: the name of the tool. It is kept separately because later middleware may change the request.
+        request: LangChain's request for the call.
+        handler: runs the later middleware and the tool.
+        guards: the call's passage through the middleware, or None if it is not recorded, as outside a workflow.
+        record: the call's record. Without `guards`, it exists only in memory.
+        content: data that distinguishes the call from equal calls in other conversations; None outside a workflow.
+        history: looks up the call in the journal, given the arguments that it runs with.
     """
 
     tool: str
@@ -82,13 +98,15 @@ class _Try(NamedTuple):
 
 
 class _Permit(NamedTuple):
-    """The form in which a call may run.
+    """The form in which an allowed call may run.
 
     Attributes:
-        request: with the arguments that people may have edited.
-        allowed: what the policy has seen, against which the changes of later middleware are checked.
-        notice: tells the model about the edit.
-        text_notice: likewise, if a step's result is text. Releases up to 0.2.0 told the model in this case alone.
+        request: the request, with the arguments as approvers may have edited them.
+        allowed: the tool names and arguments that the policy has seen. Changes by later middleware are checked against
+            them.
+        notice: the text that tells the model about an edit; empty if there was none.
+        text_notice: the notice to use if a step's result is text. It is separate because releases up to 0.2.0 gave a
+            notice only in that case, so a replay of their decisions has an empty `notice`.
     """
 
     request: ToolCallRequest
@@ -125,6 +143,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         stream: Stream = False,
     ) -> None:
         super().__init__()
+        # `_policy` is None if the user gave none. `_rules` is always a policy.
         self._policy, self._rules = policy, ALLOW_ALL if policy is None else policy
         self._model_settings = model or StepSettings()
         self._tool_settings = tools or {}
@@ -133,13 +152,15 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         self._announce()
 
     def __getstate__(self) -> dict[str, Any]:
-        return {name: value for name, value in vars(self).items() if name != "state_schema"}  # which has no module
+        # The generated state class cannot be pickled, so `__setstate__` creates it again.
+        return {name: value for name, value in vars(self).items() if name != "state_schema"}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         self.__dict__.update(state)
         self._announce()
 
     def _announce(self) -> None:
+        """Add these options to the agent's state schema, where `run_graph` finds them if the agent is a node."""
         guard = partial(with_guards, self)
         agent = DurableAgent(self._rules, self._model_settings, self._tool_settings, self._agents, guard)
         self.state_schema: Any = _with_channel(self.state_schema, agent)
@@ -147,6 +168,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
     def wrap_model_call(
         self, request: ModelRequest[Any], handler: Callable[[ModelRequest[Any]], ModelResponse[Any]]
     ) -> ModelResponse[Any]:
+        # This raises an error in workflow code, so the rest applies only inside a step or outside a run.
         refuse_sync("agent.invoke")
         require_held_limit("model", self._model_settings.get("limit"))
         return handler(request)
@@ -154,18 +176,23 @@ class Durable(AgentMiddleware[Any, Any, Any]):
     async def awrap_model_call(
         self, request: ModelRequest[Any], handler: Callable[[ModelRequest[Any]], Awaitable[ModelResponse[Any]]]
     ) -> ModelResponse[Any]:
+        # The `Turn` is the state of this invocation of the agent. It learns only here that the agent has `Durable`.
         if (turn := current_turn.get()) is not None:
             turn.join(self, self._streams)
         if workflow_context() is None:
+            # Inside a step, the request makes no step of its own, but the model still reports its cost and streams.
             model = with_steps(request.model, self._streams, self._model_settings)
-        else:  # only the answer is stored: what the agent and other middleware make of it, they make again
+        else:  # Only the model's answer is stored. A replay repeats what the agent and other middleware do with it.
             model = durable_model(request.model, stream=self._streams, **self._model_settings)
+        # `timed_call` applies the timeout of the enclosing `run_graph` node, if there is one.
         response = await timed_call(partial(handler, request.override(model=model)))
         if workflow_context() is not None:
+            # Keep the response, so that it can be saved in the user's checkpointer if the run is cancelled.
             note_result(get_config(), response.result)
         return response
 
     def wrap_tool_call(self, request: ToolCallRequest, handler: Callable[[ToolCallRequest], Result]) -> Result:
+        # This raises an error in workflow code. Elsewhere the policy still applies, but nobody can be asked.
         refuse_sync("agent.invoke")
         name, arguments = request.tool_call["name"], request.tool_call["args"]
         rule = Allow() if self._policy is None else rule_for(self._policy, name, arguments)
@@ -177,6 +204,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         return handler(request)
 
     def _require_held_limit(self, tool: str) -> None:
+        """Fail if a tool has a limit that cannot apply, because the whole agent runs inside another step."""
         require_held_limit(f"tool {tool!r}", settings_of(self._tool_settings, tool).get("limit"))
 
     async def awrap_tool_call(self, request: ToolCallRequest, handler: Handler) -> Result:
@@ -194,177 +222,232 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         call = request.tool_call
         content = None if context is None else [call["name"], call["args"], content_of(request.state["messages"])]
         record = CallRecord() if guards is None else guards.record
-        tried = _Try(call["name"], request, handler, guards, record, content, partial(self._history, request, content))
+        tool_try = _Try(
+            call["name"], request, handler, guards, record, content, partial(self._history, request, content)
+        )
+        # The agent has no such tool. If the journal has a call of it, a deploy has removed the tool, and the run stops.
         if request.tool is None and not self._holds_unknown(call, handler, guards):
-            stop_if_removed(call["name"], call["args"], tried.history(call["args"]))
+            stop_if_removed(call["name"], call["args"], tool_try.history(call["args"]))
+            # Nothing is allowed yet, so a tool that later middleware supplies is checked against the policy.
             with setting(allowed, Allowed(set(), None)):
-                return await handler(request)  # tells the model that there is no such tool
-        permit = await self._permit(tried)
+                return await handler(request)  # LangChain tells the model that there is no such tool.
+        permit = await self._permit(tool_try)
         if not isinstance(permit, _Permit):
             return permit
         if context is None:
-            self._require_held_limit(tried.tool)
+            self._require_held_limit(tool_try.tool)
             return await handler(permit.request)
-        if guards is not None and guards.stops(lambda: tried.history(permit.request.tool_call["args"]).execution):
+        # Middleware that let the call through at first has blocked it on a replay, before it began.
+        if guards is not None and guards.stops(lambda: tool_try.history(permit.request.tool_call["args"]).execution):
             return refusal(permit.request, record.fields["blocked"])
         with setting(allowed, permit.allowed):
-            if tried.tool in self._agents:
-                return await self._run_agent(context, tried, permit)
-            return await self._run_step(tried, permit)
+            if tool_try.tool in self._agents:
+                return await self._run_agent(context, tool_try, permit)
+            return await self._run_step(tool_try, permit)
 
-    async def _permit(self, tried: _Try) -> _Permit | Result:
-        """Return how a call may run, or else what the model gets instead of its result."""
-        request = tried.request
+    async def _permit(self, tool_try: _Try) -> _Permit | Result:
+        """Return a `_Permit` if the call may run, or else the result that the model gets instead."""
+        request = tool_try.request
         call = request.tool_call
-        tools = {tried.tool} if request.tool is None else {tried.tool, request.tool.name}
-        seen = Allowed(tools, copy.copy(call["args"]))
-        if self._policy is None and not _had_policy(tried):
-            return _Permit(request, seen)
-        outcome, arguments = await self._decide_once(tried, seen)
+        tool_names = {tool_try.tool} if request.tool is None else {tool_try.tool, request.tool.name}
+        checked_call = Allowed(tool_names, copy.copy(call["args"]))
+        if self._policy is None and not _had_policy(tool_try):
+            return _Permit(request, checked_call)
+        outcome, arguments = await self._decide_once(tool_try, checked_call)
+        # The arguments are invalid, and this is LangChain's message about them.
         if not isinstance(outcome, Outcome):
             return outcome
         if not outcome.allowed:
             return refusal(request, outcome.notice)
-        seen = seen._replace(is_approved=outcome.was_asked)
+        checked_call = checked_call._replace(is_approved=outcome.was_asked)
         if outcome.arguments == arguments:
-            return _Permit(request, seen)
+            return _Permit(request, checked_call)
         edited = request.override(tool_call={**call, "args": outcome.arguments})
-        return _Permit(edited, seen, outcome.notice, edit_notice(outcome.by, outcome.arguments))
+        return _Permit(edited, checked_call, outcome.notice, edit_notice(outcome.by, outcome.arguments))
 
-    async def _decide_once(self, tried: _Try, seen: Allowed) -> tuple[Outcome | Result, Any]:
-        """Return the `_decision` about a call. It covers further tries, unless release 0.3.0 has asked about each."""
-        decisions = tried.record.decisions
-        label = label_of(tried.request)
-        if label not in decisions or _was_asked_again(tried):
-            with about(tried.content), setting(allowed, seen._replace(is_approved=True)):
-                decisions[label] = await _decision(self._rules, tried)
+    async def _decide_once(self, tool_try: _Try, checked_call: Allowed) -> tuple[Outcome | Result, Any]:
+        """Return the result of `_decision` for a call, reusing it for further tries with the same tool and arguments.
+
+        Release 0.3.0 asked about every try, so a try for which the journal has another request is decided again.
+        """
+        decisions = tool_try.record.decisions
+        label = label_of(tool_try.request)
+        if label not in decisions or _was_asked_again(tool_try):
+            # `_validate` may pass the call to later middleware. Its stand-in tool has no effect, so treat the call as
+            # approved.
+            with about(tool_try.content), setting(allowed, checked_call._replace(is_approved=True)):
+                decisions[label] = await _decision(self._rules, tool_try)
         decision: tuple[Outcome | Result, Any] = decisions[label]
         return decision
 
-    async def _run_agent(self, context: Context, tried: _Try, permit: _Permit) -> Result:
-        """Run a tool whose agent makes steps of its own."""
-        call = tried.request.tool_call
-        refuse_limit(tried.tool, self._tool_settings.get(tried.tool, {}).get("limit"), "it runs an agent")
-        with about(tried.content):
-            agent = _guarded(self._agents, tried.handler, permit.request)
-            result = await context.host(agent, key=f"{tried.tool} {call['id']}")
+    async def _run_agent(self, context: Context, tool_try: _Try, permit: _Permit) -> Result:
+        """Run a tool that invokes an agent, in a nested `ctx.host`, so that the inner agent makes its own steps."""
+        call = tool_try.request.tool_call
+        refuse_limit(tool_try.tool, self._tool_settings.get(tool_try.tool, {}).get("limit"), "it runs an agent")
+        with about(tool_try.content):
+            agent_call = _guarded(self._agents, tool_try.handler, permit.request)
+            result = await context.host(agent_call, key=f"{tool_try.tool} {call['id']}")
         return _with_notice(result, call["id"], permit.notice) if permit.notice else result
 
-    async def _run_step(self, tried: _Try, permit: _Permit) -> Result:
-        call = tried.request.tool_call
-        count_try = tried.record.next_try if tried.guards is None else tried.guards.next_key
-        enter = count_try(tried.tool, permit.request.tool_call["args"])
-        settings = settings_of(self._tool_settings, tried.tool, function_of(permit.request.tool))
-        step = ToolStep(permit.request, tried.handler, settings)
-        result = await step.run(tried.content, enter)
+    async def _run_step(self, tool_try: _Try, permit: _Permit) -> Result:
+        """Execute or replay a tool call as a step, and return its result, preceded by the notice of any edit."""
+        call = tool_try.request.tool_call
+        count_try = tool_try.record.next_try if tool_try.guards is None else tool_try.guards.next_key
+        # The step calls this function first, so that the tries of one call share an idempotency key.
+        assign_key = count_try(tool_try.tool, permit.request.tool_call["args"])
+        settings = settings_of(self._tool_settings, tool_try.tool, function_of(permit.request.tool))
+        step = ToolStep(permit.request, tool_try.handler, settings)
+        result = await step.run(tool_try.content, assign_key)
         turn = current_turn.get()
-        if turn is not None and tried.record.key is None:  # a step of release 0.3.0, which sent its own result
+        # Old releases only: a step that stored no key was made by 0.3.0, where the step streamed its own result.
+        if turn is not None and tool_try.record.key is None:
             turn.transcript.skip_result(call["id"])
         is_text = isinstance(result, ToolMessage) and isinstance(result.content, str)
         notice = permit.text_notice if is_text else permit.notice
         return _with_notice(result, call["id"], notice) if notice else result
 
     def _holds_unknown(self, call: Any, handler: Handler, guards: ToolGuards | None) -> bool:
-        """Whether the policy must decide about a tool that the agent lacks, since later middleware may supply it."""
+        """Return whether the policy must decide about a call of a tool that the agent lacks.
+
+        Later middleware may supply such a tool. But the model may also have invented the name, and people should not be
+        asked about that.
+        """
+        # There is no later middleware, so nothing can supply the tool.
         if guards is not None and handler == guards.execute:
             return False
+        # An earlier pass has asked about the call or denied it, and that stands.
         if guards is not None and any(
-            "ask" in one or "deny" in one for one in guards.record.fields.get("verdicts", {}).values()
+            "ask" in verdict or "deny" in verdict for verdict in guards.record.fields.get("verdicts", {}).values()
         ):
             return True
         is_held = not isinstance(rule_for(self._rules, call["name"], call["args"]), Allow)
+        # Without guards, it is unknown whether there is later middleware. Decide only if a key other than "*" restricts
+        # the tool.
         return is_held and (guards is not None or singles_out(self._rules, call["name"], call["args"]))
 
     def _history(self, request: ToolCallRequest, content: Any, arguments: dict[str, Any]) -> History:
-        name, id = request.tool_call["name"], request.tool_call["id"]
+        """Return the journal's records of a call's approval and of its execution with `arguments`.
+
+        People are asked in a `ctx.host` whose key is the call's id. The execution is a step, or for an agent another
+        `ctx.host`.
+        """
+        name, call_id = request.tool_call["name"], request.tool_call["id"]
         if name in self._agents:
-            return History(host_records(id, content), host_records(f"{name} {id}", content))
-        step = step_name_of(request.runtime.config.get("metadata"), name)
-        return History(host_records(id, content), step_records(step, {"id": id, "arguments": arguments}, content))
+            return History(host_records(call_id, content), host_records(f"{name} {call_id}", content))
+        step_name = step_name_of(request.runtime.config.get("metadata"), name)
+        return History(
+            host_records(call_id, content), step_records(step_name, {"id": call_id, "arguments": arguments}, content)
+        )
 
 
 def _with_channel(schema: Any, agent: DurableAgent) -> type:
-    """Extend a state by the private key under which `run_graph` finds the options of `Durable`."""
+    """Return a subclass of a state schema with the private key under which `run_graph` finds `agent`.
+
+    LangGraph makes a channel of each state key. Adding a key is the only way for middleware to be visible in the
+    compiled graph.
+    """
     channel = AgentChannel(object)
     channel.agent = agent
     body = {"__annotations__": {AGENT_KEY: Annotated[Any, channel, PrivateStateAttr]}}
     return new_class(schema.__name__, (schema,), {"total": False}, lambda namespace: namespace.update(body))
 
 
-def _had_policy(tried: _Try) -> bool:
-    """Whether an earlier pass may have decided about a call. That stands even if the policy was removed since."""
-    if "verdicts" in tried.record.fields or has_lone_verdicts():
+def _had_policy(tool_try: _Try) -> bool:
+    """Return whether an earlier pass may have decided about a call. That stands even if the policy was removed."""
+    if "verdicts" in tool_try.record.fields or has_lone_verdicts():
         return True
-    return bool(host_records(tried.request.tool_call["id"], tried.content))
+    return bool(host_records(tool_try.request.tool_call["id"], tool_try.content))
 
 
-def _was_asked_again(tried: _Try) -> bool:
-    return tried.record.is_asked_again and bool(tried.history(tried.request.tool_call["args"]).questions)
+def _was_asked_again(tool_try: _Try) -> bool:
+    """Old releases only: return whether the journal has a separate approval for this try, as 0.3.0 made them."""
+    return tool_try.record.is_asked_again and bool(tool_try.history(tool_try.request.tool_call["args"]).questions)
 
 
-def _with_notice(result: Any, call: str, notice: str) -> Any:
-    """A tool's result with a text in front of what the model gets."""
+def _with_notice(result: Any, call_id: str, notice: str) -> Any:
+    """Return a tool's result with a notice in front of the message that answers the call.
+
+    The result may be a `ToolMessage`, a list, or a `Command` that updates the messages.
+    """
     if isinstance(result, Command) and isinstance(result.update, dict) and "messages" in result.update:
         return replace(
-            result, update=result.update | {"messages": _with_notice(result.update["messages"], call, notice)}
+            result, update=result.update | {"messages": _with_notice(result.update["messages"], call_id, notice)}
         )
     if isinstance(result, list):
-        return [_with_notice(one, call, notice) for one in result]
-    if not (isinstance(result, ToolMessage) and result.tool_call_id == call):
+        return [_with_notice(message, call_id, notice) for message in result]
+    if not (isinstance(result, ToolMessage) and result.tool_call_id == call_id):
         return result
-    first: Any = notice if isinstance(result.content, str) else [{"type": "text", "text": notice}]
-    return result.model_copy(update={"content": first + result.content})
+    prefix: Any = notice if isinstance(result.content, str) else [{"type": "text", "text": notice}]
+    return result.model_copy(update={"content": prefix + result.content})
 
 
-async def _decision(policy: Policy, tried: _Try) -> tuple[Outcome | Result, Any]:
-    """The decision about a call, and the arguments that it is about. Or LangChain's answer to invalid arguments."""
-    request = tried.request
+async def _decision(policy: Policy, tool_try: _Try) -> tuple[Outcome | Result, Any]:
+    """Decide about a call, asking people if necessary. Return the outcome and the arguments that were judged.
+
+    The policy and approvers see the arguments as the tool will get them, such as ``5`` for ``"5"``. Nobody is asked
+    about invalid arguments; LangChain's error message is then returned in place of the outcome.
+
+    Raises:
+        WorkflowDefinitionError: the call needs an approval, but nobody can be asked here.
+    """
+    request = tool_try.request
     call = request.tool_call
-    model: Any = {"type": "object"} if request.tool is None else request.tool.tool_call_schema
+    args_schema: Any = {"type": "object"} if request.tool is None else request.tool.tool_call_schema
     name, arguments, is_valid = call["name"], call["args"], True
-    if not _fits(model, arguments) and not is_old_journal():  # earlier releases decided about them as they were
+    # Old releases only: 0.1 decided about the unconverted arguments, so its journals skip the conversion.
+    if not _fits(args_schema, arguments) and not is_old_journal():
         try:
-            arguments = model.model_validate(arguments).model_dump(mode="json", by_alias=True, exclude_unset=True)
+            arguments = args_schema.model_validate(arguments).model_dump(mode="json", by_alias=True, exclude_unset=True)
         except ValidationError:
-            is_valid = False  # the tool's own validators may accept them
-    answer = next((one.id for one in reversed(request.state["messages"]) if getattr(one, "tool_calls", None)), None)
-    rule, from_graph = rule_for(policy, name, arguments), handover.get()
+            is_valid = False  # The tool's own validators may still accept them; `_validate` finds out.
+    response_id = next(
+        (message.id for message in reversed(request.state["messages"]) if getattr(message, "tool_calls", None)), None
+    )
+    # `handover` is set if `run_graph` runs this agent as a node. It supplies the graph's approvers and timeout as
+    # defaults.
+    rule, graph_handover = rule_for(policy, name, arguments), handover.get()
     verdict = Verdict(
         policy,
         name,
         arguments,
-        rule if from_graph is None else from_graph.completed(rule),
-        [answer, call["id"]],
-        lambda approved: tried.history(call["args"] if approved == arguments else approved),
-        tried.record if tried.record.is_durable else None,
+        rule if graph_handover is None else graph_handover.completed(rule),
+        [response_id, call["id"]],
+        # Unless approvers have edited the arguments, the step is recorded with the model's unconverted ones.
+        lambda approved: tool_try.history(call["args"] if approved == arguments else approved),
+        tool_try.record if tool_try.record.is_durable else None,
     )
     schema = None
     if isinstance(verdict.rule, Ask):
         if is_valid:
-            schema = model if isinstance(model, dict) else model.model_json_schema()
-        elif (problem := await _validate(request, tried.handler)) is not None:
-            return problem, arguments
+            schema = args_schema if isinstance(args_schema, dict) else args_schema.model_json_schema()
+        elif (error_result := await _validate(request, tool_try.handler)) is not None:
+            return error_result, arguments
     outcome = await decide(verdict, call["id"], schema)
     if outcome is None:
         assert isinstance(verdict.rule, Ask)
+        # People cannot be asked here. In a step of `run_graph`, `hand_over` raises an exception that ends the step, so
+        # that they can be asked outside it. Elsewhere it returns.
         hand_over(verdict.rule)
         raise _nobody_to_ask(name)
     return outcome, arguments
 
 
-def _fits(model: Any, arguments: dict[str, Any]) -> bool:
+def _fits(args_schema: Any, arguments: dict[str, Any]) -> bool:
     """Whether the arguments of a tool need no conversion. LangChain converts only for a pydantic model."""
-    if not (isinstance(model, type) and issubclass(model, BaseModel)):
+    if not (isinstance(args_schema, type) and issubclass(args_schema, BaseModel)):
         return True
     try:
-        model.model_validate_json(to_json(arguments), strict=True)
+        args_schema.model_validate_json(to_json(arguments), strict=True)
     except ValidationError:
         return False
     return True
 
 
 async def _validate(request: ToolCallRequest, handler: Handler) -> Result | None:
-    """What LangChain tells the model about the arguments of a call; None if they are valid. The tool does not run."""
+    """Return LangChain's error message for a call's arguments, or None if they are valid.
+
+    The call is passed on with a stand-in tool that has the same schema and does nothing, so the real tool does not run.
+    """
     is_valid, tool = False, request.tool
 
     async def accept(**arguments: Any) -> str:
@@ -378,14 +461,20 @@ async def _validate(request: ToolCallRequest, handler: Handler) -> Result | None
         coroutine=accept,
         handle_validation_error=tool.handle_validation_error,
     )
+    # The stand-in runs outside a step, which must not cause a warning or an error.
     with setting(effectless_tools, effectless_tools.get() | {tool.name}):
         result = await handler(request.override(tool=stand_in))
     return None if is_valid else result
 
 
 class _Guard(BaseCallbackHandler):
-    """Stops an agent below another one whose calls would not be steps, and about whose tools nobody would be asked."""
+    """A callback handler that fails the run if an inner agent has no `Durable`.
 
+    Such an agent's calls would not be steps, and no policy would apply to its tools. It is recognized by a model or
+    tool that starts in workflow code instead of in a step.
+    """
+
+    # These flags make LangChain call the handler in the caller's task, and propagate its errors.
     raise_error = run_inline = True
 
     def on_tool_start(self, serialized: dict[str, Any], input_str: str, **kwargs: Any) -> None:
@@ -393,7 +482,8 @@ class _Guard(BaseCallbackHandler):
             self._check(serialized["name"])
 
     def on_chat_model_start(self, serialized: dict[str, Any], messages: Any, **kwargs: Any) -> None:
-        # Middleware tags the calls of its own model. In older versions of LangChain, only its metadata says so.
+        # Ignore the model calls that middleware makes itself. They have this tag, or in older versions of LangChain
+        # only this metadata.
         if TAG_NOSTREAM not in (kwargs.get("tags") or ()) and "lc_source" not in (kwargs.get("metadata") or {}):
             self._check("model")
 
@@ -403,18 +493,25 @@ class _Guard(BaseCallbackHandler):
 
 
 _guard: ContextVar[_Guard | None] = ContextVar("osprotocol_langchain_guard", default=None)
-# Not inherited, so it comes last: once a handler has raised, LangChain never awaits the coroutines of later ones.
+# LangChain adds the variable's value to the callback handlers of every call. Not being inherited puts it last, which
+# matters because LangChain never awaits the coroutines of later handlers once one has raised.
 register_configure_hook(_guard, inheritable=False)
 
 
 async def _guarded(agents: frozenset[str], handler: Handler, request: ToolCallRequest) -> Result:
-    """The result of a tool that runs an agent. `ctx.host` gives it a task, and with that a context, of its own."""
+    """Call a tool that runs an agent, with a `_Guard` in place, and return its result.
+
+    `agents` are the names of the tools that run agents, which need no step. The variables need no reset, because
+    `ctx.host` runs this coroutine in its own task and context.
+    """
     effectless_tools.set(agents)
     _guard.set(_Guard())
     return await handler(request)
 
 
 def _nobody_to_ask(tool: str) -> WorkflowDefinitionError:
+    """Return the error for a call that needs an approval where the run cannot wait for one."""
+    # `node_tools` is set only inside a node of `run_graph`.
     if node_tools.get(None) is None:
         advice = "run the agent with ctx.host, or as a node of a graph that run_graph runs"
     else:

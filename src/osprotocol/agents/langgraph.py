@@ -1,4 +1,12 @@
-"""`run_graph` for LangGraph: an unchanged graph survives crashes, and its interrupts are requests to people."""
+"""`run_graph` for LangGraph: an unchanged graph survives crashes, and its interrupts are requests to people.
+
+`Rewriter` (`_langgraph/nodes.py`) copies the graph and wraps each node in a step. The copy runs in `ctx.host`. A replay
+invokes it again from the start, and the nodes return their recorded results. When LangGraph stops at an ``interrupt()``
+or a breakpoint, the loop in this module asks a person and invokes the graph again.
+
+LangGraph can resume a graph only from a checkpointer. A graph without one gets a `Scratch`, which lives in memory for
+one pass. The user's own checkpointer is wrapped in a `Thread`, which reads and writes it in steps.
+"""
 
 from __future__ import annotations
 
@@ -80,25 +88,32 @@ async def run_graph(
     if options.get("stream_mode", "values") != "values":
         problem = "must be 'values', since a replayed node streams nothing; use stream=, or current_step().send"
         raise InvalidOptionError("run_graph.stream_mode", problem)
-    rules = approval_config(None, "run_graph", approvers=approvers or None, timeout=timeout)
+    request_config = approval_config(None, "run_graph", approvers=approvers or None, timeout=timeout)
     run = GraphRun(
-        frozenset([at_most_once] if isinstance(at_most_once, str) else at_most_once), GraphTranscript(stream), rules
+        frozenset([at_most_once] if isinstance(at_most_once, str) else at_most_once),
+        GraphTranscript(stream),
+        request_config,
     )
     rewriter = Rewriter(run)
-    durable = rewriter.graph(graph)
-    if (unknown := run.at_most_once - rewriter.names) and not rewriter.has_entrypoint:
-        problem = f"names {min(unknown)!r}, but the steps of the graph are {', '.join(sorted(rewriter.names))}"
+    rewritten = rewriter.graph(graph)
+    # The tasks of an entrypoint are not known in advance, so the names cannot be checked if there is one.
+    if (unknown_names := run.at_most_once - rewriter.names) and not rewriter.has_entrypoint:
+        problem = f"names {min(unknown_names)!r}, but the steps of the graph are {', '.join(sorted(rewriter.names))}"
         raise InvalidOptionError("run_graph.at_most_once", problem)
     has_breakpoints = rewriter.has_breakpoints or any(options.get(f"interrupt_{when}") for when in ("before", "after"))
 
+    # Attach a checkpointer, and run the graph to its end. This is the hosted code.
     async def drive() -> Any:
-        is_in_run_graph.set(True)  # in the context of this `ctx.host` alone
+        is_in_run_graph.set(True)  # No reset is needed: `ctx.host` has a context of its own.
+        # LangGraph would give the input's messages new random ids in each pass. Use those of the first pass.
         given = with_input_ids(input, message_keys(graph), "")
         if not isinstance(graph.checkpointer, BaseCheckpointSaver):
-            own = durable.copy({"checkpointer": Scratch(lambda value: Copier().copy(value))})
+            # With the durability "sync", LangGraph saves each checkpoint before it runs the next nodes.
+            own = rewritten.copy({"checkpointer": Scratch(lambda value: Copier().copy(value))})
             return await finish(own, given, {**options, "durability": "sync"})
         thread = Thread(graph.checkpointer, deltas_of(graph))
-        own = durable.copy({"checkpointer": thread})
+        own = rewritten.copy({"checkpointer": thread})
+        # `Thread` keeps new checkpoints in memory. Write them to the user's checkpointer however the graph ends.
         try:
             output = await finish(own, thread.resuming(given), options)
         except asyncio.CancelledError:
@@ -110,21 +125,32 @@ async def run_graph(
         await thread.save()
         return output
 
+    # Invoke the graph repeatedly, until it ends or a person rejects a breakpoint.
     async def finish(own: Pregel[Any, Any, Any, Any], given: Any, options: dict[str, Any]) -> Any:
-        current, rounds = _with_place(config), 0
+        call_config, rounds = _with_place(config), 0
         while True:
-            output = await own.ainvoke(given, current, **options)
-            current, rounds = _with_place(config, without="checkpoint_id"), rounds + 1
+            output = await own.ainvoke(given, call_config, **options)
+            # The user's `checkpoint_id` applies only to the first invocation. Later ones resume from the newest
+            # checkpoint.
+            call_config, rounds = _with_place(config, without="checkpoint_id"), rounds + 1
             if interrupts := _interrupts_in(output):
-                asked = sorted(((run.places.get(one.id, ""), one) for one in interrupts), key=lambda pair: pair[0])
-                given = Command(resume=await answers_to(asked, rounds, None, rules))
-            elif has_breakpoints and (following := await _following(own, current)):
-                if not (await ctx.wait_for_approval(f"Continue with {', '.join(following)}?", config=rules)).approved:
+                # Sort by where each interrupt was raised, so that every pass asks in the same order.
+                ordered_interrupts = sorted(
+                    ((run.places.get(interrupt.id, ""), interrupt) for interrupt in interrupts),
+                    key=lambda pair: pair[0],
+                )
+                given = Command(resume=await answers_to(ordered_interrupts, rounds, None, request_config))
+            elif has_breakpoints and (next_nodes := await _following(own, call_config)):
+                if not (
+                    await ctx.wait_for_approval(f"Continue with {', '.join(next_nodes)}?", config=request_config)
+                ).approved:
                     return output
+                # With None as its input, LangGraph continues after the breakpoint.
                 given = None
             else:
                 return output
 
+    # A replay uses this content to tell concurrent runs of graphs apart.
     with about(
         [graph.name, content_of_input(input), as_first_seen(options.get("context")), (config or {}).get("configurable")]
     ):
@@ -132,7 +158,8 @@ async def run_graph(
             output = await ctx.host(drive())
         except BaseException as error:
             if isinstance(error, Exception) and not isinstance(error, OSProtocolError):
-                run.transcript.skip_results()  # a filter may have rejected them
+                # Do not stream the pending tool results: the error may come from a filter that has rejected them.
+                run.transcript.skip_results()
             run.transcript.stop()
             raise
     run.transcript.flush()
@@ -140,18 +167,24 @@ async def run_graph(
 
 
 async def _following(graph: Pregel[Any, Any, Any, Any], config: RunnableConfig) -> tuple[str, ...]:
+    """Return the names of the nodes that the graph would run next. The result is empty if the graph has ended."""
+    # A graph that runs with a `Scratch` may have no thread id, so supply a default.
     state = await graph.aget_state({"configurable": {"thread_id": "", **config["configurable"]}})
     return tuple(state.next)
 
 
 def _interrupts_in(output: Any) -> list[Interrupt]:
+    """Return the interrupts at which a graph has stopped, given its output. The list is empty if there are none."""
     if isinstance(output, GraphOutput):
         return list(output.interrupts)
-    found = output.get("__interrupt__", ()) if isinstance(output, dict) else ()
-    return list({one.id: one for one in found}.values())
+    interrupts = output.get("__interrupt__", ()) if isinstance(output, dict) else ()
+    return list({interrupt.id: interrupt for interrupt in interrupts}.values())
 
 
 def _with_place(config: RunnableConfig | None, without: str = "") -> RunnableConfig:
-    """The config of a call with a checkpointer, which may not be the graph's own."""
-    place = {key: one for key, one in (config or {}).get("configurable", {}).items() if key != without}
-    return {**(config or {}), "configurable": {"checkpoint_ns": "", **place}}
+    """Return a copy of the user's config that a checkpointer accepts, omitting the configurable key `without`.
+
+    The copy always has ``checkpoint_ns``. The user's config may lack it, since the graph may have had no checkpointer.
+    """
+    configurable = {key: value for key, value in (config or {}).get("configurable", {}).items() if key != without}
+    return {**(config or {}), "configurable": {"checkpoint_ns": "", **configurable}}
