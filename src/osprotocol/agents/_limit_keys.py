@@ -1,4 +1,10 @@
-"""The key of a limit in an agent. Its function gets the arguments of the tool or node, and not those of our step."""
+"""Computes the key of a `Limit` for an agent's tool or node.
+
+In ``Limit(key=lambda customer: customer)``, the user expects the key function to get the tool's arguments. But the step
+that an adapter makes has other arguments, and it waits for the limit before the framework has parsed the model's JSON.
+So this module works out what the tool will get, with defaults, conversions and injected values, and passes that to the
+key function. `_limits.py` calls `key_of_call`.
+"""
 
 from __future__ import annotations
 
@@ -17,18 +23,20 @@ _NOTHING: Mapping[str, Any] = MappingProxyType({})
 _POSITIONAL = Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD
 _VARIADIC = Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD
 _KEY_OF_INVALID_CALLS = "invalid arguments"
+"""The key that is shared by all calls whose invalid arguments make the key function raise."""
 
 
 class UserCall(NamedTuple):
-    """The call of a tool or a node, as its limit sees it.
+    """The call of a user's tool or node, as far as its limit needs to know it.
 
     Attributes:
         name: the default name of the limit.
-        function: the user's, if the framework shows it.
-        args: the arguments by position.
-        kwargs: the arguments by name.
-        schema: the JSON Schema of `kwargs`, if they are still as the model wrote them.
-        injected: what the framework adds, such as its context. A parameter asks for it by name or by type.
+        function: the user's function; None if the framework does not expose it.
+        args: the positional arguments.
+        kwargs: the keyword arguments.
+        schema: the JSON Schema of `kwargs` if they are still as the model wrote them, or else None.
+        injected: the values that the framework can pass in, such as its context. A parameter selects one by name or
+            type.
     """
 
     name: str
@@ -40,23 +48,24 @@ class UserCall(NamedTuple):
 
 
 def key_of_call(key_of: Callable[..., Any], call: UserCall) -> Any:
-    """Return what a key function gives for a call."""
+    """Call the key function `key_of` with the arguments of a call, and return the key."""
     arguments = _Arguments(call)
     try:
         return _call_with(key_of, arguments)
     except Exception:
         if arguments.are_valid:
             raise
-        return _KEY_OF_INVALID_CALLS  # the tool will not run, and the framework lets the model correct its call
+        # The tool will not run. The step must still start, so that the framework can let the model correct its call.
+        return _KEY_OF_INVALID_CALLS
 
 
 class _Arguments:
-    """What the function of a call will get.
+    """The arguments that the user's function will receive for a call.
 
     Attributes:
-        by_name: in the order of its parameters, with their defaults.
-        injected_names: of those that come from the framework.
-        are_valid: the model has left out nothing that is required, and all values fit their types.
+        by_name: the values, including defaults, in the order of the function's parameters.
+        injected_names: the names of the values that come from the framework.
+        are_valid: whether no required argument is missing and all values fit their types.
     """
 
     def __init__(self, call: UserCall) -> None:
@@ -69,59 +78,75 @@ class _Arguments:
 
         parameters = [] if call.function is None else _named(parameters_of(call.function))
         positional = (parameter.name for parameter in parameters if parameter.kind in _POSITIONAL)
-        given = dict(zip(positional, call.args, strict=False)) | self._with_schema_defaults()
+        passed_by_name = dict(zip(positional, call.args, strict=False)) | self._with_schema_defaults()
         if call.function is not None:
             types = Annotations(call.function).resolvable(*(parameter.name for parameter in parameters))
             for parameter in parameters:
-                self._add(parameter, types.get(parameter.name, Any), given)
-        self.by_name |= {name: value for name, value in given.items() if name not in self.by_name}
-        self.are_valid &= all(name in self.by_name for name in self._required)  # a strict schema lists defaults too
+                self._add(parameter, types.get(parameter.name, Any), passed_by_name)
+        self.by_name |= {name: value for name, value in passed_by_name.items() if name not in self.by_name}
+        # Check this after adding the defaults, because a strict schema also requires the parameters that have one.
+        self.are_valid &= all(name in self.by_name for name in self._required)
 
     def _with_schema_defaults(self) -> dict[str, Any]:
         """Return the arguments by name, in the order of the schema, since a model writes them in any order."""
         kwargs = self._call.kwargs
-        known: dict[str, Any] = {}
+        value_by_name: dict[str, Any] = {}
         for name, field in self._properties.items():
             if name in kwargs:
-                known[name] = kwargs[name]
+                value_by_name[name] = kwargs[name]
             elif isinstance(field, Mapping) and "default" in field:
-                known[name] = field["default"]
+                value_by_name[name] = field["default"]
+            # Without a function, there is no signature to take the default of an optional argument from.
             elif name not in self._required and self._call.function is None:
-                known[name] = None
-        return known | dict(kwargs)
+                value_by_name[name] = None
+        return value_by_name | dict(kwargs)
 
-    def _add(self, parameter: Parameter, annotation: Any, given: Mapping[str, Any]) -> None:
+    def _add(self, parameter: Parameter, annotation: Any, passed_by_name: Mapping[str, Any]) -> None:
+        """Add a parameter's value: the passed one, or else an injected one, or else its default, if there is any."""
         name = parameter.name
-        if name in given:
-            self.by_name[name] = self._converted(given[name], annotation) if name in self._properties else given[name]
-        elif name not in self._properties and (found := self._injected_for(name, annotation)):
-            self.by_name[name] = found[0]
+        if name in passed_by_name:
+            self.by_name[name] = (
+                self._converted(passed_by_name[name], annotation) if name in self._properties else passed_by_name[name]
+            )
+        elif name not in self._properties and (injected_values := self._injected_for(name, annotation)):
+            self.by_name[name] = injected_values[0]
             self.injected_names.add(name)
         elif parameter.default is not parameter.empty:
             self.by_name[name] = parameter.default
 
     def _converted(self, value: Any, annotation: Any) -> Any:
+        """Convert a model's JSON value to the annotated type. If that fails, return the value unchanged."""
         try:
             return TypeAdapter(annotation).validate_json(to_json(value))
         except ValidationError:
             self.are_valid = False
         except PydanticUserError:
-            pass  # the tool has a schema of its own, which does without the annotation
+            pass  # Pydantic does not support this annotation, so the tool must have a schema of its own.
         return value
 
     def _injected_for(self, name: str, annotation: Any) -> list[Any]:
-        injected, wanted = self._call.injected, get_origin(annotation) or annotation
+        """Return the injected values that match a parameter by name, or else by type. The list may be empty."""
+        injected, wanted_type = self._call.injected, get_origin(annotation) or annotation
         if name in injected:
             return [injected[name]]
-        return [value for value in injected.values() if wanted in type(value).__mro__]
+        return [value for value in injected.values() if wanted_type in type(value).__mro__]
 
 
 def _named(parameters: list[Parameter]) -> list[Parameter]:
+    """Return the parameters other than ``*args`` and ``**kwargs``."""
     return [parameter for parameter in parameters if parameter.kind not in _VARIADIC]
 
 
 def _call_with(key_of: Callable[..., Any], arguments: _Arguments) -> Any:
-    """Call a key function with the arguments that it names, or else with all of them by position."""
+    """Call a key function with the arguments that its signature asks for.
+
+    For a tool ``pay(ctx, customer, amount)`` whose ``ctx`` is injected:
+
+    - ``lambda customer: ...`` uses only the tool's names, so it gets those arguments.
+    - ``lambda: ...`` gets nothing.
+    - ``lambda c, a: ...`` gets the arguments by position, without the injected one.
+    - ``lambda x, c, a: ...`` and ``lambda *args: ...`` have room for all arguments, so they also get ``ctx``.
+    """
     parameters, by_name = parameters_of(key_of), arguments.by_name
     named, kinds = _named(parameters), {parameter.kind for parameter in parameters}
     knows_names = all(parameter.name in by_name or parameter.default is not parameter.empty for parameter in named)
@@ -137,6 +162,7 @@ def _call_with(key_of: Callable[..., Any], arguments: _Arguments) -> Any:
 def _call_by_name(
     key_of: Callable[..., Any], named: list[Parameter], by_name: Mapping[str, Any], *, takes_others: bool
 ) -> Any:
+    """Call a key function with the values that its parameters name, and with all others if it has ``**kwargs``."""
     others = dict(by_name)
     taken = [(parameter, others.pop(parameter.name, parameter.default)) for parameter in named]
     args = [value for parameter, value in taken if parameter.kind in _POSITIONAL]
@@ -145,7 +171,8 @@ def _call_by_name(
 
 
 def _is_without_parameters(function: Callable[..., Any]) -> bool:
+    """Return whether a function is known to take no arguments."""
     try:
         return not inspect.signature(function).parameters
-    except (TypeError, ValueError):  # a built-in, such as `str`
+    except (TypeError, ValueError):  # Some built-ins, such as `str`, have no signature.
         return False

@@ -1,4 +1,9 @@
-"""Warns when a run continues on a new session of an MCP server. A replay skips the calls that set up the old one."""
+"""Warns when a run continues on a new session of an MCP server.
+
+A server may keep state for each session, such as a login. After a restart, the client has a new session, and the replay
+skips the tool calls that set up the old one. To notice that, the run stores which servers and sessions it has used.
+Adapters execute each tool through `call_on`, and call `note_finished_call` after the tool's step.
+"""
 
 from __future__ import annotations
 
@@ -13,11 +18,12 @@ T = TypeVar("T")
 
 
 class McpServer(NamedTuple):
-    """The server of a tool.
+    """The MCP server that provides a tool.
 
     Attributes:
-        name: the same in every pass.
-        find_session: returns an object that lives as long as the current session; None if that ends with the pass.
+        name: identifies the server in every pass.
+        find_session: returns an object that lives as long as the current session, or None if the session ends with the
+            pass.
     """
 
     name: str
@@ -25,11 +31,14 @@ class McpServer(NamedTuple):
 
 
 class _UsedEarlier(dict[str, bool]):
-    """For each server that this pass has come to, whether an earlier pass has called it."""
+    """Whether an earlier pass has called a server, by the name of each server that this pass has encountered."""
 
 
 async def call_on(server: McpServer | None, body: Callable[[], Awaitable[T]]) -> T:
-    """Execute a tool in its step, and then look at its session: some clients connect only during the call."""
+    """Execute a tool inside its step, and warn if its session is new. `server` is None for a tool without MCP.
+
+    The session is checked afterward, because some clients connect only during the call.
+    """
     try:
         return await body()
     finally:
@@ -38,13 +47,17 @@ async def call_on(server: McpServer | None, body: Callable[[], Awaitable[T]]) ->
 
 
 def note_finished_call(server: McpServer | None) -> None:
-    """Follow the step of a tool. Only its replay shows that a release up to 0.4.0 has used the server."""
+    """Old releases only: note that a tool's step has ended, whether it was executed or replayed.
+
+    Releases up to 0.4.0 did not store which servers they used, so only a replayed step shows it. An executed step has
+    already made its entry through `call_on`, and that entry is kept.
+    """
     if server is not None:
         this_run().local(_UsedEarlier).setdefault(server.name, True)
 
 
 def warn_of_new_session(server: str) -> None:
-    """Warn, once for each run and server."""
+    """Add the warning about a new session to the run's log, once for each server."""
     warn(
         f"The run continues on a new session of MCP server {server!r}. What earlier calls set up in the old session, "
         "such as a login or a selected database, is lost; pass it with each call, or in the server's configuration",
@@ -53,6 +66,7 @@ def warn_of_new_session(server: str) -> None:
 
 
 def _note_session(server: McpServer) -> None:
+    """Record the server's current session, and warn if it is new and an earlier pass has used the server."""
     used_earlier = this_run().local(_UsedEarlier)
     if server.name not in used_earlier:
         used_earlier[server.name] = not _record_first_use(server.name, None)
@@ -63,7 +77,8 @@ def _note_session(server: McpServer) -> None:
 
 
 def _record_first_use(server: str, session: str | None) -> bool:
-    """Store that the run has used a server, or one session of it. Return False if that was known."""
+    """Store that the run has used a session, or with None the server at all. Return whether this is the first use."""
+    # This borrows the storage of tool calls. The four arguments only serve as the key of the record.
     record = CallRecord.in_step(server, session, "mcp session", None)
     if record.fields:
         return False

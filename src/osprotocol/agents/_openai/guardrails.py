@@ -1,4 +1,14 @@
-"""What the guardrails of a tool have said about a call stands on replay."""
+"""Records the decisions of tool guardrails in the OpenAI Agents SDK, so that a replay follows them.
+
+The SDK runs input guardrails before a tool and output guardrails after it. Each one allows the call, replaces its
+output with a message (``reject_content``), or fails the agent (``raise_exception``). Guardrails are not steps, so a
+replay runs them again, but `Guards` in `agents/_guards.py` returns the decision of the first pass.
+
+A rejection is also stored in the call's record as ``[guardrail name, message]``, under ``input`` or ``output
+<digest>``. `tools.py` reads it through the last three functions, so that it holds even if a deploy removes the
+guardrail. An *objection* is a rejection on replay of a call that was first allowed. It blocks the call only if the call
+has no result yet.
+"""
 
 from __future__ import annotations
 
@@ -27,12 +37,14 @@ class _Guardrail(Guards):
 
 @functools.cache
 def install() -> None:
-    """Wrap the method that runs a guardrail. Outside `run_agent`, it does what it did."""
-    for kind in (ToolInputGuardrail, ToolOutputGuardrail):
-        kind.run = _recorded(kind.run)
+    """Patch the ``run`` method of the SDK's tool guardrails, once. Outside `run_agent`, it behaves as before."""
+    for guardrail_class in (ToolInputGuardrail, ToolOutputGuardrail):
+        guardrail_class.run = _recorded(guardrail_class.run)
 
 
 def _recorded(run: Callable[..., Any]) -> Any:
+    """Wrap a guardrail's ``run`` method so that its decision is recorded."""
+
     @functools.wraps(run)
     async def recorded(guardrail: Any, data: Any) -> Any:
         if (scope := current_scope()) is None:
@@ -42,26 +54,30 @@ def _recorded(run: Callable[..., Any]) -> Any:
 
         async def ask() -> Any:
             try:
-                answer = await run(guardrail, data)
+                decision = await run(guardrail, data)
             except Exception:
                 scope.objections[call.id] = BLOCKED
                 raise
-            if not is_input or answer.behavior["type"] == "allow":
-                return answer
-            scope.objections[call.id] = answer.behavior.get("message", BLOCKED)
+            if not is_input or decision.behavior["type"] == "allow":
+                return decision
+            scope.objections[call.id] = decision.behavior.get("message", BLOCKED)
+            # The call has passed its guardrails before if it has begun, or if the policy has judged it after them. A
+            # granted call was judged before them. Let such a call continue, so that its steps replay; `objection_to`
+            # blocks it if there is nothing to replay.
             has_passed = record.key is not None or ("verdicts" in record.fields and not scope.is_granted(call))
-            return ToolGuardrailFunctionOutput.allow(answer.output_info) if has_passed else answer
+            return ToolGuardrailFunctionOutput.allow(decision.output_info) if has_passed else decision
 
         stage, name = "input" if is_input else _stage_of(data.output), _name_of(guardrail)
-        answer = await _Guardrail(record, call.tool, f"{stage} {name}").run(ask)
-        if answer.behavior["type"] == "reject_content" and stage not in record.fields:
-            record.update_after_replay(**{stage: [name, answer.behavior["message"]]})
-        return answer
+        decision = await _Guardrail(record, call.tool, f"{stage} {name}").run(ask)
+        if decision.behavior["type"] == "reject_content" and stage not in record.fields:
+            record.update_after_replay(**{stage: [name, decision.behavior["message"]]})
+        return decision
 
     return recorded
 
 
 def _stage_of(output: Any) -> str:
+    """Return the field of a call's record for decisions about this particular output."""
     return f"output {digest_of_text(str(output), errors='replace')}"
 
 
@@ -70,22 +86,33 @@ def _name_of(guardrail: Any) -> str:
 
 
 def earlier_rejection(record: CallRecord) -> str | None:
-    """What a guardrail has said against a call. If the tool is called anyway, a deploy has removed that guardrail."""
+    """Return the message with which an input guardrail has rejected a call, or None if none has.
+
+    If the SDK calls the tool despite such a rejection, a deploy has removed that guardrail.
+    """
     return record.fields["input"][1] if "input" in record.fields else None
 
 
 def as_filtered(record: CallRecord, tool: FunctionTool, output: Any) -> Any:
-    """An output, or what a guardrail that a deploy has removed had put in its place."""
+    """Return a tool's output, or the message that replaced it if a deploy has since removed that output guardrail.
+
+    A guardrail that still exists gets the real output, and repeats its recorded decision itself.
+    """
     name, message = (
         record.fields.get(_stage_of(output), (None, output)) if "guards" in record.fields else (None, output)
     )
-    return output if any(_name_of(one) == name for one in tool.tool_output_guardrails or ()) else message
+    return output if any(_name_of(guardrail) == name for guardrail in tool.tool_output_guardrails or ()) else message
 
 
 def objection_to(scope: Scope, call: ToolCall, execution: Callable[[], list[PastOperation]]) -> str | None:
-    """What the model is told about a call that has no result, and that a guardrail has blocked only on replay."""
+    """Return the message for the model if an objection blocks a call, or None if the call may proceed.
+
+    `execution` returns the journal's records of the call. A call that has any is replayed despite an objection. The
+    block is stored, so later passes repeat it.
+    """
     record = scope.record_of(call)
-    objection.set(scope.objections.get(call.id, objection.get()))  # each call has its own task
+    # Each call has its own asyncio task, so this needs no reset. The calls of an inner agent inherit the objection.
+    objection.set(scope.objections.get(call.id, objection.get()))
     if objection.get() is not None and "blocked" not in record.fields and not execution():
         warn_of_objection(call.tool)
         record.update(blocked=objection.get())

@@ -1,4 +1,9 @@
-"""Requests to the models of the OpenAI Agents SDK, as steps."""
+"""Makes a step of each request to a model of the OpenAI Agents SDK.
+
+During `run_agent`, the SDK gets a proxy whenever it reads a model or a model provider; see `proxies.py`. The proxy runs
+the request as the step ``<agent>.model``, charges its tokens to the run's budget, and streams its text if that is
+enabled. The codecs at the end store responses as the provider sent them.
+"""
 
 from __future__ import annotations
 
@@ -37,30 +42,36 @@ from osprotocol.errors import InvalidOptionError
 
 _COUNTS = ("input_tokens", "output_tokens", "total_tokens")
 _FAILED = ("response.failed", "response.incomplete", "response.error", "error")
+"""The types of the stream events that mean that a response has failed."""
 
 
 def install() -> None:
-    """Make requests to models steps in `run_agent`."""
+    """Register the proxies that turn model requests into steps during `run_agent`."""
     substitute(Agent, model=_ModelInSteps.of)
     substitute(RunConfig, model=_configured(_ModelInSteps), model_provider=_configured(_ProviderInSteps))
     substitute(RetryDecision, delay=_delay)
 
 
 def _configured(proxy: type[Proxy]) -> Substitute:
+    """Return the substitute for a field of `RunConfig`, which wraps the field's value in the class `proxy`."""
+
     def read(scope: Scope, config: RunConfig, value: Any) -> Any:
-        # Releases up to 62416b8 made no steps for the own configuration of an agent as a tool.
-        is_own = config.model_provider is not scope.options.provider
-        return value if is_own and is_old_journal() else proxy.of(scope, config, value)
+        # Old releases only: up to late 0.1 (62416b8), an agent that was used as a tool made no steps for the models in
+        # a `RunConfig` of its own.
+        is_inner_config = config.model_provider is not scope.options.provider
+        return value if is_inner_config and is_old_journal() else proxy.of(scope, config, value)
 
     return read
 
 
 def _delay(scope: Scope, decision: RetryDecision, delay: float | None) -> float | None:
-    """A replay does not wait again before a request whose outcome it has."""
+    """Return the delay before the SDK retries a request, which is 0 if the journal already has that retry."""
     return 0.0 if is_recorded(scope.step_name("model", None), None) else delay
 
 
 class _ProviderInSteps(Proxy):
+    """A proxy for a model provider that wraps each model that the provider returns."""
+
     _target: ModelProvider
 
     def get_model(self, model_name: str | None) -> Any:
@@ -68,10 +79,17 @@ class _ProviderInSteps(Proxy):
 
 
 class _ModelInSteps(Proxy):
+    """A proxy that runs a model's requests as steps.
+
+    Its `_owner` is the agent or config that holds the model. For a model from a provider, it is the requested name, or
+    None for the provider's default.
+    """
+
     _target: Model
 
     async def get_response(self, *args: Any, **kwargs: Any) -> ModelResponse:
-        if not is_hosted():  # the SDK has put the proxy into a configuration, with which a tool runs an agent
+        # This is already inside a step: a tool runs an agent with a config into which the SDK has copied this proxy.
+        if not is_hosted():
             return await self._target.get_response(*args, **kwargs)
 
         async def ask() -> ModelResponse:
@@ -85,7 +103,10 @@ class _ModelInSteps(Proxy):
         return await self._step(ask, _Responses())
 
     async def stream_response(self, *args: Any, **kwargs: Any) -> AsyncIterator[Any]:
-        """For `run_streamed`, and agents as tools with ``on_stream``. The events come once they are stored."""
+        """Yield the events of a response, but only after the step has stored them all.
+
+        The SDK calls this for `run_streamed`, and for an agent that is used as a tool with ``on_stream``.
+        """
         if is_old_journal():
             raise InvalidOptionError("on_stream", "was not possible in the release that began this run")
         self._scope.transcript.stream = self._scope.options.streams
@@ -98,25 +119,34 @@ class _ModelInSteps(Proxy):
         for event in await self._step(ask, _Events()):
             yield event
 
-    async def _step(self, ask: Callable[[], Awaitable[Any]], codec: StepCodec[Any]) -> Any:
+    async def _step(self, request: Callable[[], Awaitable[Any]], codec: StepCodec[Any]) -> Any:
+        """Execute or replay a request as a step, and start the scope's next turn with the response.
+
+        Return what `request` returns, which is a `ModelResponse` or a list of stream events.
+        """
         self._scope.options.raise_rejection()
         name, settings = self._scope.step_name("model", None), self._scope.options.model
         scope, transcript = self._scope, self._scope.transcript
         transcript.unsettled.clear()
+        # Requests follow one another, so their steps need nothing but the name to identify them, hence the None.
         recorded = record_of(name, None) if transcript.stream else None
-        found = await as_step(name, None, ask, codec=codec, settings=settings, raises=(Exception,))
-        response = _response_of(found) if isinstance(found, list) else found
+        step_result = await as_step(name, None, request, codec=codec, settings=settings, raises=(Exception,))
+        response = _response_of(step_result) if isinstance(step_result, list) else step_result
         scope.response, scope.outputs, scope.objections, scope.turn = response.output, {}, {}, scope.turn + 1
         said = _said_in(response)
         scope.calls = _calls.Response([scope.turn, response.response_id], said.calls)
+        # A replayed step has made no draft, so tell the transcript what an earlier pass has streamed.
         if recorded is not None and not transcript.unsettled:
             transcript.revise(transcript.replayed(recorded), said, is_sent=True)
-        return found
+        return step_result
 
     async def _events(self, args: Any, kwargs: Any) -> list[Any]:
+        """Stream a response from the model and return all its events. Send its text to the run's stream, if enabled."""
         transcript = self._scope.transcript
         if not transcript.stream:
             return [event async for event in self._target.stream_response(*args, **kwargs)]
+        # The input has the tool results in their final form, after all guardrails. The SDK passes it by name or as the
+        # second argument.
         self._scope.send_results(kwargs["input"] if "input" in kwargs else args[1])
         events, draft = [], transcript.draft()
         async for event in self._stream_with_usage(args, kwargs):
@@ -128,22 +158,25 @@ class _ModelInSteps(Proxy):
 
     def _stream_with_usage(self, args: Any, kwargs: Any) -> AsyncIterator[Any]:
         stream: Callable[..., AsyncIterator[Any]] = self._target.stream_response
-        plain = partial(stream, *args, **kwargs)
+        plain_stream = partial(stream, *args, **kwargs)
         settings = kwargs["model_settings"] if "model_settings" in kwargs else args[2]
         extras = {*(settings.extra_body or ()), *(settings.extra_args or ())}
         has_chosen = settings.include_usage is not None or "stream_options" in extras
-        if has_chosen or isinstance(self._target, OpenAIResponsesModel):  # whose streams always have it
-            return plain()
+        # The streams of the Responses API always include usage.
+        if has_chosen or isinstance(self._target, OpenAIResponsesModel):
+            return plain_stream()
         settings = replace(settings, include_usage=True)
         if "model_settings" in kwargs:
-            asking = partial(plain, model_settings=settings)
+            stream_with_usage = partial(plain_stream, model_settings=settings)
         else:
-            asking = partial(stream, *args[:2], settings, *args[3:], **kwargs)
-        # A provider makes a new model for each request.
-        model = (self._scope, self._owner if isinstance(self._owner, str | None) else id(self._target))
-        return UsageRequest(model).stream(asking, plain)
+            stream_with_usage = partial(stream, *args[:2], settings, *args[3:], **kwargs)
+        # `UsageRequest` remembers by this key which models have rejected the option. A provider creates a new model
+        # object for each request, so its models are identified by name.
+        model_key = (self._scope, self._owner if isinstance(self._owner, str | None) else id(self._target))
+        return UsageRequest(model_key).stream(stream_with_usage, plain_stream)
 
     def _spend(self, usage: Usage) -> None:
+        """Charge the tokens of a response to the running step."""
         name = getattr(self._target, "model", None)
         if not isinstance(name, str):
             name = self._owner if isinstance(self._owner, str) else type(self._target).__name__
@@ -159,30 +192,39 @@ class _ModelInSteps(Proxy):
 
 
 def _said_in(response: ModelResponse) -> Said:
-    """The text of a response, and the calls that this process has to make."""
+    """Return the text of a response and the tool calls in it that this process has to execute."""
     text, calls = "", []
     for item in map(_dump, response.output):
         if item.get("type") == "message":
             text += "".join(part.get("text") or "" for part in item.get("content") or ())
         elif "call_id" in item and item["type"].endswith("_call"):
             name = item.get("name") or item["type"].removesuffix("_call")
-            given = item.get("arguments") or item.get("input") or item.get("action") or item.get("operation")
-            arguments = given if isinstance(given, dict) else ToolCall.of_text(name, "", str(given or "")).arguments
+            # Function, custom, shell and patch calls each keep their arguments in a different field.
+            raw_arguments = item.get("arguments") or item.get("input") or item.get("action") or item.get("operation")
+            arguments = (
+                raw_arguments
+                if isinstance(raw_arguments, dict)
+                else ToolCall.of_text(name, "", str(raw_arguments or "")).arguments
+            )
             calls.append(ModelToolCall(item["call_id"], name, arguments))
     return Said(text, calls)
 
 
 def _response_of(events: list[Any]) -> ModelResponse:
-    """The response that a model has streamed."""
+    """Assemble the response from a model's stream events.
+
+    Raises:
+        ModelBehaviorError: the response has failed or is incomplete.
+    """
     for event in events:
         if event.type in _FAILED:
-            why = getattr(event, "response", None)
-            why = event if why is None else why.error or why.incomplete_details
-            raise ModelBehaviorError(f"the response of the model ended with {event.type}: {why}")
+            reason = getattr(event, "response", None)
+            reason = event if reason is None else reason.error or reason.incomplete_details
+            raise ModelBehaviorError(f"the response of the model ended with {event.type}: {reason}")
     response = next((event.response for event in events if event.type == "response.completed"), None)
     if response is None:
         raise ModelBehaviorError("the model ended its response early")
-    # Some providers send the items only one by one.
+    # Some providers leave the final output empty, and send its items only as separate events.
     output = response.output or [event.item for event in events if event.type == "response.output_item.done"]
     usage = load_usage({"requests": 1, **(_dump(response.usage) or {})})
     return ModelResponse(output=output, usage=usage, response_id=response.id)
@@ -196,21 +238,22 @@ def _dump(value: Any) -> Any:
 
 
 def dump_usage(usage: Usage | RequestUsage) -> dict[str, Any]:
-    """Usage as JSON data."""
+    """Convert the SDK's usage object to JSON data."""
     values = {field.name: getattr(usage, field.name) for field in fields(usage)}
     return {
-        name: [dump_usage(one) for one in value] if name == "request_usage_entries" else _dump(value)
+        name: [dump_usage(entry) for entry in value] if name == "request_usage_entries" else _dump(value)
         for name, value in values.items()
     }
 
 
 def load_usage(data: dict[str, Any]) -> Usage:
-    """Usage from its JSON data."""
+    """Build a `Usage` from the result of `dump_usage` or from a provider's usage data."""
     entries = [RequestUsage(**_tokens(entry)) for entry in data.get("request_usage_entries", ())]
     return Usage(requests=data.get("requests", 0), request_usage_entries=entries, **_tokens(data))
 
 
 def _tokens(data: dict[str, Any]) -> dict[str, Any]:
+    """Return the token fields of a usage object, with zeros for those that the data lacks."""
     usage, empty = ResponseUsage.model_construct(**data), Usage()
     return {name: getattr(usage, name) or 0 for name in _COUNTS} | {
         name: getattr(usage, name) or getattr(empty, name) for name in ("input_tokens_details", "output_tokens_details")
@@ -218,21 +261,28 @@ def _tokens(data: dict[str, Any]) -> dict[str, Any]:
 
 
 class _Responses(StepCodec[ModelResponse]):
+    """The codec for a whole response. It loads with ``model_construct``, which like the client does not validate."""
+
     def dump(self, value: ModelResponse) -> Any:
         data = {"output": [_dump(item) for item in value.output], "usage": dump_usage(value.usage)}
-        return data | {one.name: _dump(getattr(value, one.name)) for one in fields(value) if one.name not in data}
+        return data | {
+            field.name: _dump(getattr(value, field.name)) for field in fields(value) if field.name not in data
+        }
 
     def load(self, data: Any) -> ModelResponse:
-        known = {field.name: data[field.name] for field in fields(ModelResponse) if field.name in data}
+        value_by_field = {field.name: data[field.name] for field in fields(ModelResponse) if field.name in data}
         output = Response.model_construct(output=data["output"]).output
-        return ModelResponse(**known | {"output": output, "usage": load_usage(data["usage"])})
+        return ModelResponse(**value_by_field | {"output": output, "usage": load_usage(data["usage"])})
 
 
+# This model exists so that the client's ``model_construct`` picks the right class for each stored event.
 class _Stream(BaseModel):
     events: list[ResponseStreamEvent]
 
 
 class _Events(StepCodec[list[Any]]):
+    """The codec for the events of a streamed response."""
+
     def dump(self, value: list[Any]) -> Any:
         return [_dump(event) for event in value]
 

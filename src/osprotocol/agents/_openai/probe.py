@@ -1,6 +1,8 @@
-"""Checks that the OpenAI Agents SDK calls tools through our proxies. Otherwise they would run unasked, and on replay.
+"""Checks that the installed OpenAI Agents SDK calls tools through the adapter's proxies.
 
-A real call would show that too late, so a scripted agent first calls one empty tool of each kind.
+The proxies (`proxies.py`) depend on how the SDK reads the fields of a tool. If a new version bypassed them, tools would
+run without approval, and again on every replay. A real call would reveal that too late, so `run_agent` first runs a
+*probe*: an agent whose scripted model calls one empty tool of each kind.
 """
 
 from __future__ import annotations
@@ -38,6 +40,7 @@ _CALL_BY_FIELD: dict[str, dict[str, Any]] = {
     "LocalShellTool.executor": {"type": "local_shell_call", "action": {"type": "exec", "command": [], "env": {}}},
     "ApplyPatchTool.editor": {"type": "apply_patch_call", "operation": {"type": "delete_file", "path": "probe"}},
 }
+"""For each field that must be proxied, a model output that makes the SDK call a tool through that field."""
 
 
 def require_proxied_tools() -> None:
@@ -48,8 +51,11 @@ def require_proxied_tools() -> None:
 
 @cache
 def _probe(interceptor: object) -> str:
-    """Return the fields whose proxies the SDK bypasses. That holds until something replaces our `interceptor`."""
-    # With its own loop and context, the probe takes no position in the run that happens to be first.
+    """Run the probe, and return the bypassed fields as text for an error message, or "" if there are none.
+
+    `interceptor` is only the cache key, so that the probe runs again if something replaces the patched method.
+    """
+    # A separate thread, loop and context keep the probe from taking a position in the run that triggers it.
     with ThreadPoolExecutor(1) as thread:
         outcome = thread.submit(Context().run, asyncio.run, _bypassed_fields())
     if (error := outcome.exception()) is not None:
@@ -58,7 +64,9 @@ def _probe(interceptor: object) -> str:
 
 
 async def _bypassed_fields() -> list[str]:
+    """Run the scripted agent, and return the fields whose stand-ins the SDK has not called."""
     stand_in_by_field: dict[str, _StandIn] = {}
+    # `Proxy.of` needs nothing of a scope but its cache of proxies.
     scope: Any = SimpleNamespace(proxies={})
 
     def substitute(owner: Any, name: str, value: Any) -> Any:
@@ -68,7 +76,7 @@ async def _bypassed_fields() -> list[str]:
         stand_in_by_field[field] = _StandIn.of(scope, owner, value)
         return stand_in_by_field[field]
 
-    # Like a user's, the tools exist before any read is intercepted.
+    # Create the tools before reads are intercepted, as a user's code does.
     agent = Agent("osprotocol probe", model=_Caller(), tools=_empty_tools(), tool_use_behavior="stop_on_first_tool")
     probe_substitute.set(substitute)
     await AgentRunner().run(agent, "", run_config=RunConfig(tracing_disabled=True))
@@ -93,6 +101,8 @@ def _empty_tools() -> list[Any]:
 
 
 class _StandIn(Proxy):
+    """A proxy that only notes that it was called, either as a function or as the editor of a patch tool."""
+
     is_called = False
 
     async def __call__(self, *args: Any) -> str:
@@ -103,6 +113,8 @@ class _StandIn(Proxy):
 
 
 class _Caller(Model):
+    """A model that responds with all the calls in `_CALL_BY_FIELD`."""
+
     async def get_response(self, *args: Any, **kwargs: Any) -> ModelResponse:
         calls = [call | {"id": id, "call_id": id, "status": "completed"} for id, call in _CALL_BY_FIELD.items()]
         return ModelResponse(output=Response.model_construct(output=calls).output, usage=Usage(), response_id=None)

@@ -1,7 +1,11 @@
-"""How the OpenAI Agents SDK comes to use steps, although no agent or tool changes.
+"""Intercepts the OpenAI Agents SDK's calls of models and tools without changing the user's objects.
 
-The SDK has no middleware, and it hands its agents and tools to hooks and results, so copies would show. Therefore the
-SDK's own code gets a proxy when it reads certain public attributes during `run_agent`. All other code gets the value.
+The SDK has no middleware. It also passes its agents and tools to hooks and results, so users would notice modified
+copies. Instead, `substitute` patches ``__getattribute__`` on the SDK's dataclasses. When the SDK's own code reads a
+registered field during `run_agent`, it gets a *substitute*, usually a `Proxy` that makes steps. All other code gets the
+real value.
+
+`models.py` and `tools.py` register the fields, and `probe.py` checks that the interception works.
 """
 
 from __future__ import annotations
@@ -17,14 +21,20 @@ from osprotocol.agents._internals import require_internal
 from osprotocol.agents._openai.scope import Scope, current_scope
 
 Substitute = Callable[[Scope, Any, Any], Any]
-"""What the SDK gets, for the object that it reads from and the value of the attribute."""
+"""A function that takes the scope, the object being read and the field's value, and returns what the SDK gets."""
 _substitutes_by_class: dict[type, dict[str, Substitute]] = {}
 probe_substitute: ContextVar[Callable[[Any, str, Any], Any] | None] = ContextVar("osprotocol_probe", default=None)
-"""What the SDK gets in the probe, for the object, and the name and value of the attribute."""
+"""Set only by `probe.py`: takes the object, the field's name and its value, and returns what the SDK gets."""
 
 
 class Proxy:
-    """Passes for another object, also in `isinstance`. Subclasses replace some of its methods."""
+    """Forwards attribute reads to a target, and passes for it in `isinstance`. Subclasses override some methods.
+
+    Args:
+        scope: the agent run that the proxy belongs to.
+        owner: the object whose field holds the target, such as a tool.
+        target: the real value, such as the tool's function.
+    """
 
     def __init__(self, scope: Scope, owner: Any, target: Any) -> None:
         self._scope = scope
@@ -33,9 +43,13 @@ class Proxy:
 
     @classmethod
     def of(cls, scope: Scope, owner: Any, target: Any) -> Any:
-        """The same proxy each time: the SDK checks that an attribute stays the same object."""
+        """Return the scope's proxy for a field's value. None and strings, such as model names, are returned unchanged.
+
+        The proxy is cached, because the SDK checks that an attribute stays the same object.
+        """
         if target is None or isinstance(target, str):
             return target
+        # The SDK may have copied a proxy into another object. Unwrap it, so that proxies never nest.
         while issubclass(type(target), Proxy):
             target = target._target
         key = id(owner), id(target)
@@ -57,7 +71,7 @@ async def awaited(result: Any) -> Any:
 
 
 def substitute(cls: Any, **substitutes: Substitute) -> None:
-    """Let the SDK read something else for these fields of one of its dataclasses, in `run_agent`.
+    """Register what the SDK reads during `run_agent` for fields of one of its dataclasses, given by field name.
 
     Raises:
         ImportError: the SDK no longer has such a field.
@@ -70,12 +84,13 @@ def substitute(cls: Any, **substitutes: Substitute) -> None:
 
 
 def _intercept(cls: Any, substitutes: dict[str, Substitute]) -> None:
-    read = cls.__getattribute__
+    original_getattribute = cls.__getattribute__
 
     def __getattribute__(self: Any, name: str) -> Any:
-        value = read(self, name)
+        value = original_getattribute(self, name)
         if name not in substitutes:
             return value
+        # Frame 1 is the code that reads the attribute, and ``agents`` is the SDK's package.
         is_sdk = sys._getframe(1).f_globals.get("__name__", "").startswith("agents.")
         if not is_sdk:
             return value

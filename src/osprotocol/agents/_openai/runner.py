@@ -1,4 +1,14 @@
-"""`Runner` of the OpenAI Agents SDK in a workflow: durable below `run_agent`, and with a warning elsewhere."""
+"""Patches the `Runner` of the OpenAI Agents SDK, so that agent runs nested in `run_agent` are durable too.
+
+A call of `Runner.run` in a workflow's code is one of three kinds:
+
+- The current `Scope` expects it, because it comes from `run_agent` or from an agent that is used as a tool. It runs in
+  that scope.
+- A guardrail, hook or other callback makes it during `run_agent`. It gets a new scope and its own `ctx.host`.
+- Any other call is not durable, and causes a warning.
+
+`Runner.run_streamed` is durable only in the first case.
+"""
 
 from __future__ import annotations
 
@@ -15,23 +25,25 @@ from osprotocol.agents._openai.warnings import NOT_DURABLE
 from osprotocol.context import current_context
 
 _NESTED = "Runner.run"
-"""The key of a run that a guardrail, a hook or another callback starts."""
+"""The key of the `ctx.host` for an agent run that a guardrail, hook or other callback starts."""
 
 
 def install() -> None:
-    """Wrap `Runner.run` and `Runner.run_streamed`. Outside workflows, and in steps, they do what they did."""
+    """Patch `Runner.run` and `Runner.run_streamed`. Outside workflows, and inside steps, they behave as before."""
     run, run_streamed = Runner.run.__func__, Runner.run_streamed.__func__
 
     @functools.wraps(run)
     async def durable_run(cls: type[Runner], starting_agent: Agent[Any], input: Any, **options: Any) -> RunResult:
-        current = current_scope()
-        if current is not None and _begins(current, starting_agent, options):
-            current.result = await run(cls, starting_agent, input, **options)
-            return current.result
-        if current is not None and not is_old_journal():
-            inner = Scope(current.options, starting_agent.name, awaits_runner=True)
+        outer_scope = current_scope()
+        if outer_scope is not None and _begins(outer_scope, starting_agent, options):
+            outer_scope.result = await run(cls, starting_agent, input, **options)
+            return outer_scope.result
+        # Old releases only: up to late 0.1, such a nested run made no steps, so their journals skip this branch.
+        if outer_scope is not None and not is_old_journal():
+            inner = Scope(outer_scope.options, starting_agent.name, awaits_runner=True)
             with about([starting_agent.name, None if isinstance(input, RunState) else input]):
                 return await current_context().host(run_in(inner, starting_agent, input, options), key=_NESTED)
+        # This does nothing outside a workflow's own code.
         warn(NOT_DURABLE)
         with setting(scope, None):
             return await run(cls, starting_agent, input, **options)
@@ -44,10 +56,10 @@ def install() -> None:
     def durable_run_streamed(
         cls: type[Runner], starting_agent: Agent[Any], *args: Any, **options: Any
     ) -> RunResultStreaming:
-        current = current_scope()
-        if current is not None and _begins(current, starting_agent, options):
-            current.result = run_streamed(cls, starting_agent, *args, **options)
-            return current.result
+        active_scope = current_scope()
+        if active_scope is not None and _begins(active_scope, starting_agent, options):
+            active_scope.result = run_streamed(cls, starting_agent, *args, **options)
+            return active_scope.result
         warn(NOT_DURABLE)
         with setting(scope, None):
             return run_streamed(cls, starting_agent, *args, **options)
@@ -56,16 +68,20 @@ def install() -> None:
     Runner.run_streamed = classmethod(cast("Any", durable_run_streamed))
 
 
-def _begins(current: Scope, agent: Agent[Any], options: dict[str, Any]) -> bool:
-    """Whether this is the run that the scope is for. If so, the session in the options becomes durable."""
-    if not current.awaits_runner or agent.name != current.agent:
+def _begins(current_run: Scope, agent: Agent[Any], options: dict[str, Any]) -> bool:
+    """Claim a call of the runner for the scope if the scope expects it, and return whether it does.
+
+    If so, the session in `options` is replaced with a durable proxy, or a warning says why that is not possible.
+    """
+    if not current_run.awaits_runner or agent.name != current_run.agent:
         return False
-    current.awaits_runner = False
+    current_run.awaits_runner = False
     if (session := options.get("session")) is not None:
-        is_old = is_old_journal() and current.options.agent != current.agent
+        # Old releases only: up to late 0.1, only the session of the outermost agent was durable.
+        is_old = is_old_journal() and current_run.options.agent != current_run.agent
         if (problem := "was not in the release that began this run" if is_old else problem_of(session)) is None:
             watch(session)
-            options["session"] = SessionInSteps.of(current, None, session)
+            options["session"] = SessionInSteps.of(current_run, None, session)
         else:
             warn(f"the session of agent {agent.name!r} is not durable: it {problem}")
     return True

@@ -1,4 +1,12 @@
-"""One run of an agent of the OpenAI Agents SDK in a workflow: the names of its steps, and what people allowed."""
+"""The state of one agent run of the OpenAI Agents SDK in a workflow, and the approval of its tool calls.
+
+`run_agent` creates a `Scope`, and so does each agent that runs inside it, for example as a tool. The proxies in
+`models.py` and `tools.py` use the scope to name their steps and to find the records of calls.
+
+A tool call is decided in one of two ways. If the tool has ``needs_approval``, the SDK ends its run with
+*interruptions*; `run_agent` then calls `Scope.settle`, and runs the agent again. Every call also passes `Scope.permit`
+just before it executes. That applies the policy, unless an earlier decision has left a *grant* for the call.
+"""
 
 from __future__ import annotations
 
@@ -34,11 +42,19 @@ from osprotocol.agents.policy import Allow, Policy, rule_for
 
 @dataclass(frozen=True)
 class Options:
-    """What `run_agent` was called with.
+    """The arguments of one `run_agent` call, and the state that all its scopes share.
 
     Attributes:
-        allowed_ids: of the calls that were allowed. Releases up to 62416b8 allowed any further call with such an id.
-        rejections: why the run cannot be durable. The SDK may have made them a text for a model.
+        agent: the name of the outermost agent.
+        policy: decides which tool calls are allowed, are denied or need an approval.
+        model: the step options for requests to models.
+        tools: the step options for tool calls, by tool name.
+        streams: the `stream` argument.
+        provider: the model provider of the outermost `RunConfig`.
+        allowed_ids: the ids of the calls that were allowed. Only old journals need this: releases up to late 0.1
+            (62416b8) allowed any further call with such an id.
+        rejections: errors that say why the run cannot be durable. They are kept because the SDK may catch an error and
+            turn it into a message for the model.
     """
 
     agent: str
@@ -58,12 +74,15 @@ class Options:
 
 @dataclass(frozen=True)
 class ToolCall:
-    """A call of a tool as people see it.
+    """A tool call in the form that the policy and the approvers see.
 
     Attributes:
-        id: tells the call from others of its scope.
-        schema: of the arguments, if people may change them.
-        is_broken: the arguments are no JSON, and the SDK will tell the model so instead of running the tool.
+        tool: the name of the tool.
+        id: distinguishes the call from others in its scope.
+        arguments: the arguments by name. Input that is not a JSON object is under ``input``.
+        schema: the JSON Schema of the arguments; None if people may not edit them.
+        is_broken: whether the arguments are invalid JSON, which the SDK will report to the model instead of running the
+            tool.
     """
 
     tool: str
@@ -76,35 +95,40 @@ class ToolCall:
     def of_text(cls, name: str, id: str, text: str | None, tool: FunctionTool | None = None) -> ToolCall:
         """A call whose arguments the model wrote as text."""
         try:
-            given = json.loads(text or "{}")
+            parsed = json.loads(text or "{}")
         except ValueError:
             return cls(name, id, {"input": text}, is_broken=tool is not None and _parses_arguments(tool))
-        arguments = given if isinstance(given, dict) else {"input": given}
+        arguments = parsed if isinstance(parsed, dict) else {"input": parsed}
         return cls(name, id, arguments, None if tool is None else tool.params_json_schema)
 
 
 def _parses_arguments(tool: FunctionTool) -> bool:
-    """Whether the SDK made the tool. One that a user made by hand may accept any text."""
+    """Return whether the SDK built the tool, which then requires JSON. A tool built by hand may accept any text."""
     origin = get_function_tool_origin(tool)
     return hasattr(tool, "__wrapped__") or (origin is not None and origin.type != "function")
 
 
 @dataclass(eq=False)
 class Scope:
-    """One `Runner.run`, with those that continue it after approvals. Ids of calls are unique only in it.
+    """One `Runner.run`, together with the runs that continue it after approvals. Call ids are unique only in a scope.
 
     Attributes:
-        agent: the name of the agent that it starts with.
-        awaits_runner: the next `Runner.run` of that agent is this one.
-        result: the latest.
-        interrupted: the agents as tools that wait for approvals, by their tools and the ids of their calls.
-        notices: by the id of an edited call, what the model has yet to be told about it.
-        response: the items of the model's latest response.
-        outputs: by id, those of its function calls that have ended.
-        transcript: what the stream has. As in the SDK, that is nothing for an inner agent without ``on_stream``.
-        turn: how many responses there were.
-        calls: the records of the latest one's calls.
-        objections: by id, what a guardrail says on replay against a call that it had allowed.
+        options: shared with all scopes of the same `run_agent` call.
+        agent: the name of the agent that the run starts with.
+        awaits_runner: whether the next `Runner.run` of that agent belongs to this scope; see `runner.py`.
+        result: the result of the latest `Runner.run`, or None before there is one.
+        interrupted: the scopes of agents used as tools that are waiting for approvals, by tool name and call id.
+        notices: the text that will tell the model that a person has edited a call's arguments, by call id.
+        response: the output items of the model's latest response.
+        outputs: the outputs of that response's finished function calls, by call id.
+        turn: the number of model responses so far.
+        calls: the records of the latest response's tool calls.
+        objections: the message of a guardrail that has rejected a call, by call id. It matters on replay, if the
+            guardrail had first allowed the call; see `guardrails.py`.
+        proxies: the cache of `Proxy.of`, by the ids of the owner and the target.
+        transcript: what has been sent to the run's stream. As in the SDK, an inner agent sends nothing unless it has
+            ``on_stream``.
+        _grants: the decisions that `permit` has yet to use, by tool name and call id.
     """
 
     options: Options
@@ -125,44 +149,52 @@ class Scope:
         self.transcript = Transcript(agent=self.agent)
 
     def record_of(self, call: ToolCall) -> CallRecord:
-        """The record of a call of the latest response."""
+        """Return the stored record of a call in the latest response."""
         return self.calls.find(ModelToolCall(call.id, call.tool, call.arguments))
 
     def send_results(self, items: Iterable[Any]) -> None:
-        """Send the results that the stream lacks, from the items of a conversation."""
+        """Stream the tool results among a conversation's items, unless they have already been sent."""
         if self.transcript.stream == EVENTS:
-            found = (one for one in items if isinstance(one, dict) and "call_id" in one and "output" in one)
-            self.transcript.send_results({one["call_id"]: one["output"] for one in found}.items())
+            result_items = (item for item in items if isinstance(item, dict) and "call_id" in item and "output" in item)
+            self.transcript.send_results({item["call_id"]: item["output"] for item in result_items}.items())
 
     def finish(self) -> None:
-        """Send the results with which the agent has ended, if it has."""
+        """Stream the remaining tool results if the agent has ended, and has not merely stopped for approvals."""
         if self.transcript.stream == EVENTS and self.result is not None and not self.result.interruptions:
-            self.send_results(one.raw_item for one in self.result.new_items)
+            self.send_results(item.raw_item for item in self.result.new_items)
 
     def expect_runner(self) -> None:
-        """Claim the next `Runner.run` of the agent."""
+        """Make the agent's next `Runner.run` belong to this scope."""
         self.awaits_runner, self.result = True, None
 
     def step_name(self, part: str, call: object) -> str:
-        """The name of the next step. Releases up to 62416b8 named all steps after the outermost agent."""
+        """Return ``<agent>.<part>``, the name for the next step. `part` is ``model`` or a tool's name.
+
+        Old releases only: up to late 0.1 (62416b8), all steps were named after the outermost agent. That name is kept
+        if the journal has such a step for `call`, which identifies the step as in `as_step`.
+        """
         outer = f"{self.options.agent}.{part}"
         return outer if self.agent == self.options.agent or is_recorded(outer, call) else f"{self.agent}.{part}"
 
-    def grant(self, tool: str, call: str, decision: Outcome) -> None:
-        """Let one call of a tool pass `permit`."""
-        self._grants[tool, call] = decision
+    def grant(self, tool: str, call_id: str, decision: Outcome) -> None:
+        """Store a decision, so that `permit` returns it once for this call instead of deciding again."""
+        self._grants[tool, call_id] = decision
 
     def is_granted(self, call: ToolCall) -> bool:
-        """Whether a call was decided before its guardrails ran."""
+        """Return whether a call has an unused grant, which means that it was decided before its guardrails ran."""
         return (call.tool, call.id) in self._grants
 
     async def permit(self, call: ToolCall, execution: Callable[[], list[PastOperation]]) -> Outcome:
-        """Whether a call that the SDK is about to make may run. `execution` gives what the journal has of it."""
+        """Decide whether a call that the SDK is about to execute may run, asking people if the policy requires it.
+
+        `execution` returns the journal's records of the call's execution, if an earlier pass has begun it.
+        """
         policy = self.options.policy
         granted = self._grants.pop((call.tool, call.id), None)
         if granted is not None:
             return granted
         if call.is_broken:
+            # There is nothing to approve, because the SDK will only report the invalid arguments to the model.
             return Outcome(True, call.arguments)
         was_unasked = call.id in self.options.allowed_ids and may_hold(policy, call.tool)
         return await self._decide(
@@ -170,7 +202,7 @@ class Scope:
         )
 
     async def settle(self, state: RunState[Any]) -> None:
-        """Approve or reject all calls at which the SDK has stopped."""
+        """Decide all calls at which the SDK has stopped for approval, and write the decisions into its `state`."""
         items = state.get_interruptions()
         waiting = self._waiting()
         decisions = await asyncio.gather(*(self._ask(item, waiting) for item in items))
@@ -181,32 +213,41 @@ class Scope:
                 state.reject(item, rejection_message=decision.notice)
 
     def _waiting(self) -> list[tuple[object, Scope, str]]:
-        """The calls at which agents as tools have stopped: each with its scope, and the id of the call here."""
-        found: list[tuple[object, Scope, str]] = []
-        for (_, call), inner in self.interrupted.items():
-            assert inner.result is not None
-            deeper = inner._waiting()
-            found += [(_identity(item), _claim(deeper, item, inner)[0], call) for item in inner.result.interruptions]
-        return found
+        """Return the calls at which agents used as tools have stopped, at any depth.
+
+        The SDK lists these calls among the outer run's interruptions, without saying where they come from. Each entry
+        has the call's `_identity`, the scope that it belongs to, and the id of this scope's tool call that leads there.
+        """
+        entries: list[tuple[object, Scope, str]] = []
+        for (_, outer_call_id), inner_scope in self.interrupted.items():
+            assert inner_scope.result is not None
+            inner_entries = inner_scope._waiting()
+            entries += [
+                (_identity(item), _claim(inner_entries, item, inner_scope)[0], outer_call_id)
+                for item in inner_scope.result.interruptions
+            ]
+        return entries
 
     async def _ask(self, item: ToolApprovalItem, waiting: list[tuple[object, Scope, str]]) -> Outcome:
-        owner, outer_call = _claim(waiting, item, self)
-        call, step_calls = _call_of(item)
+        owning_scope, outer_call_id = _claim(waiting, item, self)
+        call, step_call_ids = _call_of(item)
+        # A policy function is not called with invalid arguments. The empty policy applies the default rule.
         policy = {} if call.is_broken and callable(self.options.policy) else self.options.policy
 
         def execution() -> list[PastOperation]:
-            if outer_call is not None:  # its step is out of sight, in the continuation of an agent as a tool
-                return host_records(outer_call)
-            steps = [one for id in step_calls for one in step_records(self.step_name(call.tool, id), id)]
+            # The call's step is in the nested `ctx.host` that continues the inner agent, so look up that host instead.
+            if outer_call_id is not None:
+                return host_records(outer_call_id)
+            steps = [record for id in step_call_ids for record in step_records(self.step_name(call.tool, id), id)]
             return steps or host_records(call.id)
 
         was_unasked = isinstance(rule_for(policy, call.tool, call.arguments), Allow)
         decision = await self._decide(
-            policy, call, owner.record_of(call), execution, is_guarded=True, was_unasked=was_unasked
+            policy, call, owning_scope.record_of(call), execution, is_guarded=True, was_unasked=was_unasked
         )
         if decision.allowed:
-            for step_call in step_calls:
-                owner.grant(call.tool, step_call, decision)
+            for step_call_id in step_call_ids:
+                owning_scope.grant(call.tool, step_call_id, decision)
         return decision
 
     async def _decide(
@@ -219,49 +260,68 @@ class Scope:
         is_guarded: bool,
         was_unasked: bool,
     ) -> Outcome:
-        """`was_unasked`: releases up to 62416b8 let such a call through. If one did, that stands."""
-        key = call.id
+        """Apply the policy to a call, or replay the recorded decision, and return the outcome.
+
+        Args:
+            policy: the policy to apply.
+            call: the call to decide.
+            record: the stored record of the call, which keeps the verdict.
+            execution: as for `permit`.
+            is_guarded: whether the tool itself has ``needs_approval``. Only a rule that names the tool lifts that.
+            was_unasked: whether releases up to late 0.1 (62416b8) would have run the call without asking. If one of
+                them did, the call stays allowed.
+        """
+        host_key = call.id
         if was_unasked and is_old_journal():
-            key = f"{call.id} asked"  # in such a journal, the id may be the key of an agent as a tool
-            if execution() and not is_hosted_recorded(key):
+            # In an old journal, the plain id may be the key of the `ctx.host` of an agent that is used as a tool.
+            host_key = f"{call.id} asked"
+            if execution() and not is_hosted_recorded(host_key):
                 self.options.allowed_ids.add(call.id)
                 return Outcome(True, call.arguments)
 
         def history(arguments: dict[str, Any]) -> History:
-            return History(host_records(key), execution(), step_records(self.step_name("model", None), None))
+            # These are the records of the approval, of the call's execution, and of the next request to the model.
+            return History(host_records(host_key), execution(), step_records(self.step_name("model", None), None))
 
         rule = current_rule(policy, call.tool, call.arguments, is_guarded=is_guarded)
         verdict = Verdict(policy, call.tool, call.arguments, rule, call.id, history, record)
-        decision = await decide(verdict, key, call.schema)
-        assert decision is not None  # in a workflow, there are people
+        decision = await decide(verdict, host_key, call.schema)
+        assert decision is not None  # `decide` returns None only outside a workflow.
         if decision.allowed and (is_guarded or may_hold(policy, call.tool)):
             self.options.allowed_ids.add(call.id)
         return decision
 
 
 def _identity(item: ToolApprovalItem) -> object:
+    """Return a value by which an interruption is recognized in both an inner and an outer run."""
     return id(item.agent), item.name, item.call_id, item.arguments
 
 
-def _claim(waiting: list[tuple[object, Scope, str]], item: ToolApprovalItem, own: Scope) -> tuple[Scope, str | None]:
-    """The scope that an item belongs to, and the call that leads there. Each entry is given once."""
-    for index, (identity, owner, call) in enumerate(waiting):
+def _claim(
+    waiting: list[tuple[object, Scope, str]], item: ToolApprovalItem, default_scope: Scope
+) -> tuple[Scope, str | None]:
+    """Remove an interruption's entry from `waiting`, and return its scope and the id of the call that leads there.
+
+    If there is no entry, the interruption is that of `default_scope` itself, and the id is None.
+    """
+    for index, (identity, owning_scope, outer_call_id) in enumerate(waiting):
         if identity == _identity(item):
             del waiting[index]
-            return owner, call
-    return own, None
+            return owning_scope, outer_call_id
+    return default_scope, None
 
 
 def _call_of(item: ToolApprovalItem) -> tuple[ToolCall, list[str]]:
-    """What people are asked about, and the ids under which `Scope.permit` will hear of it."""
+    """Return the call that people are asked about, and the ids with which `Scope.permit` will be called for it."""
     name, id = item.name or "", item.call_id or ""
     raw = to_jsonable_python(item.raw_item, exclude_none=True, fallback=str)
     if raw.get("type") == "shell_call":
         return ToolCall(name, id, raw["action"]), [id]
-    if raw.get("type") == "apply_patch_call":  # an editor is told no id
+    # The SDK passes each operation to the editor separately and without the call's id, so its path serves as the id.
+    if raw.get("type") == "apply_patch_call":
         operations = raw.get("operations") or [raw["operation"]]
         arguments = operations[0] if len(operations) == 1 else {"operations": operations}
-        return ToolCall(name, id, arguments), [one["path"] for one in operations]
+        return ToolCall(name, id, arguments), [operation["path"] for operation in operations]
     if raw.get("type") == "custom_tool_call":
         return ToolCall(name, id, {"input": raw.get("input")}), [id]
     tools = (tool for tool in item.agent.tools if isinstance(tool, FunctionTool))
@@ -273,6 +333,6 @@ scope: ContextVar[Scope | None] = ContextVar("osprotocol_openai_scope", default=
 
 
 def current_scope() -> Scope | None:
-    """The scope of the `run_agent` whose code runs here. None elsewhere, and in steps."""
-    found = scope.get()
-    return found if found is not None and is_hosted() else None
+    """Return the scope of the running agent, or None outside `run_agent` and inside steps."""
+    active_scope = scope.get()
+    return active_scope if active_scope is not None and is_hosted() else None
