@@ -71,7 +71,7 @@ from osprotocol.errors import WorkflowDefinitionError
 
 __all__ = ["Durable", "durable_model"]
 
-# Patch LangGraph's graphs for agents in hosted code; see `_langchain/graphs.py`.
+# Patch LangGraph, so that a graph in hosted code uses its checkpointer and its store in steps.
 install()
 
 
@@ -217,7 +217,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         return await guards.make_try(label_of(request), partial(self._try, request, handler, guards), guards.dump)
 
     async def _try(self, request: ToolCallRequest, handler: Handler, guards: ToolGuards | None) -> Result:
-        """Apply the policy to a call, and execute it."""
+        """Apply the policy to one try of a call, execute it if allowed, and return the result for the model."""
         context = workflow_context()
         call = request.tool_call
         content = None if context is None else [call["name"], call["args"], content_of(request.state["messages"])]
@@ -382,7 +382,7 @@ def _with_notice(result: Any, call_id: str, notice: str) -> Any:
 
 
 async def _decision(policy: Policy, tool_try: _Try) -> tuple[Outcome | Result, Any]:
-    """Decide about a call, asking people if necessary. Return the outcome and the arguments that were judged.
+    """Decide about a call, asking people if necessary. Return the outcome and the arguments that it is about.
 
     The policy and approvers see the arguments as the tool will get them, such as ``5`` for ``"5"``. Nobody is asked
     about invalid arguments; LangChain's error message is then returned in place of the outcome.
@@ -433,7 +433,7 @@ async def _decision(policy: Policy, tool_try: _Try) -> tuple[Outcome | Result, A
 
 
 def _fits(args_schema: Any, arguments: dict[str, Any]) -> bool:
-    """Whether the arguments of a tool need no conversion. LangChain converts only for a pydantic model."""
+    """Return whether arguments need no conversion. LangChain converts them only if the schema is a pydantic model."""
     if not (isinstance(args_schema, type) and issubclass(args_schema, BaseModel)):
         return True
     try:

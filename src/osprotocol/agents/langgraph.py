@@ -88,11 +88,11 @@ async def run_graph(
     if options.get("stream_mode", "values") != "values":
         problem = "must be 'values', since a replayed node streams nothing; use stream=, or current_step().send"
         raise InvalidOptionError("run_graph.stream_mode", problem)
-    request_config = approval_config(None, "run_graph", approvers=approvers or None, timeout=timeout)
+    rules = approval_config(None, "run_graph", approvers=approvers or None, timeout=timeout)
     run = GraphRun(
         frozenset([at_most_once] if isinstance(at_most_once, str) else at_most_once),
         GraphTranscript(stream),
-        request_config,
+        rules,
     )
     rewriter = Rewriter(run)
     rewritten = rewriter.graph(graph)
@@ -125,7 +125,8 @@ async def run_graph(
         await thread.save()
         return output
 
-    # Invoke the graph repeatedly, until it ends or a person rejects a breakpoint.
+    # Invoke `own`, the graph's copy with its checkpointer, until it ends or a person rejects a breakpoint. `given` is
+    # the input of the next invocation.
     async def finish(own: Pregel[Any, Any, Any, Any], given: Any, options: dict[str, Any]) -> Any:
         call_config, rounds = _with_place(config), 0
         while True:
@@ -139,11 +140,9 @@ async def run_graph(
                     ((run.places.get(interrupt.id, ""), interrupt) for interrupt in interrupts),
                     key=lambda pair: pair[0],
                 )
-                given = Command(resume=await answers_to(ordered_interrupts, rounds, None, request_config))
+                given = Command(resume=await answers_to(ordered_interrupts, rounds, None, rules))
             elif has_breakpoints and (next_nodes := await _following(own, call_config)):
-                if not (
-                    await ctx.wait_for_approval(f"Continue with {', '.join(next_nodes)}?", config=request_config)
-                ).approved:
+                if not (await ctx.wait_for_approval(f"Continue with {', '.join(next_nodes)}?", config=rules)).approved:
                     return output
                 # With None as its input, LangGraph continues after the breakpoint.
                 given = None

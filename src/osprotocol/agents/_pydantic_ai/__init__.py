@@ -1,1 +1,1 @@
-"""The parts of Pydantic AI's `Durable`."""
+"""The implementation of `Durable` for Pydantic AI. Start reading at `agents/pydantic_ai.py`."""

@@ -65,7 +65,10 @@ class ContextChanges:
         return result | changes()
 
     async def restore(self, step: Awaitable[Any]) -> Any:
-        """The outcome of the step without the changes. If it comes from the journal, they are made."""
+        """Await the step, and return or raise its outcome without the attached changes.
+
+        If the step was replayed, apply those changes to the context.
+        """
         try:
             result = dict(await step)
         except Exception as error:
