@@ -1,6 +1,12 @@
-"""`CallRecord`: the one record of a tool call, in every adapter.
+"""Stores what must be remembered about each tool call of an agent, in the same way for all adapters.
 
-A step is a try, a node or a whole session, so it cannot own what belongs to a call. See `CallStorage`.
+Steps and tool calls do not correspond one to one. Middleware may try a call several times, each *try* as a new step,
+and a LangGraph node or a Claude session makes many calls in a single step. So each call has a `CallRecord`, which is
+stored in the journal as a marker (`CallStorage` in `_runtime/adapters.py`). `Response` holds the records for one
+response of a model.
+
+A *guard* is the user's middleware, hook or guardrail around a call (`_guards.py`). A *verdict* is the policy's rule
+that a call got when it was first made (`_verdicts.py`). *Key* always means idempotency key.
 """
 
 from __future__ import annotations
@@ -22,15 +28,19 @@ from osprotocol._values.json import encode
 from osprotocol.agents._hosted import agent_step, key_prefix
 
 BLOCKED = "A guard blocked the call. It was not executed."
+"""The result that the model gets for a blocked call, if the guard has given no reason."""
 
 
 def whole_key(stored: str, prefix: str) -> str:
-    """Return an idempotency key that may have been stored without the `key_prefix` of its run."""
+    """Return a complete idempotency key, given a stored key that may lack its run's `key_prefix`.
+
+    A key without its prefix begins with a colon; see `CallRecord.keep_key`.
+    """
     return prefix + stored if stored.startswith(":") else stored
 
 
 class ModelToolCall(NamedTuple):
-    """A call as a model has made it."""
+    """A tool call as the model requested it. Providers may reuse or omit `id`."""
 
     id: str
     tool: str
@@ -38,11 +48,20 @@ class ModelToolCall(NamedTuple):
 
 
 class CallRecord:
-    """The key, the verdict and the result of a call. It works in any thread; without a `storage`, only in memory.
+    """The stored facts about one tool call, such as its idempotency key, its verdict and its result.
+
+    Create a record with `in_step`, `in_code` or `of_verdict`. Without a `storage`, as outside a run, it exists only in
+    memory. Any thread may use it. Adapters also use records for other data that must survive a crash of a step, such as
+    a transcript.
 
     Attributes:
-        fields: JSON data. ``key``, ``verdicts`` and ``result`` mean the same in all adapters.
-        decisions: those of this pass, by the form of the call. They cover further tries.
+        fields: the stored JSON data. ``key``, ``verdicts`` and ``result`` mean the same in all adapters. A direct
+            change to this dict is stored by the next `update` or `commit`.
+        decisions: the decisions about the call in this pass, by a digest of its tool and arguments, so that further
+            tries do not ask people again. They are not stored.
+        _root: the prefix of the run's idempotency keys.
+        _tries: the number of tries in this pass, by a digest of their tool and arguments, oldest first.
+        _passages: how often the call has gone through each stage of guards in this pass.
     """
 
     def __init__(self, storage: CallStorage | None = None) -> None:
@@ -53,51 +72,66 @@ class CallRecord:
         self.fields: dict[str, Any] = {} if storage is None else storage.load()
 
     @classmethod
-    def in_step(cls, response: object, place: object, tool: str, arguments: Any) -> CallRecord:
-        """The record of a call that a step makes among others.
+    def in_step(cls, response: object, index: object, tool: str, arguments: Any) -> CallRecord:
+        """Return the record of a call that is made inside a step. Equal arguments yield the same stored data.
 
         Args:
-            response: identifies the model's response in the run and its retries.
-            place: of the call in that response. Providers reuse or omit ids.
-            tool: its name.
-            arguments: as the model gave them.
+            response: JSON data that identifies the model's response within the run and its retries.
+            index: the index of the call in that response. It is used because providers reuse or omit ids.
+            tool: the name of the tool.
+            arguments: the arguments as the model gave them.
         """
-        return cls(storage_in_step(response, place, tool, arguments))
+        return cls(storage_in_step(response, index, tool, arguments))
 
     @classmethod
-    def in_code(cls, response: object, place: object, tool: str, arguments: Any) -> CallRecord:
-        """Likewise for a call that the workflow's code makes. Equal ones are counted, so ask once for each."""
-        return cls(storage_in_code([response, place], tool, arguments))
+    def in_code(cls, response: object, index: object, tool: str, arguments: Any) -> CallRecord:
+        """Return the record of a call that workflow code makes. The arguments are as for `in_step`.
+
+        Identical calls are numbered in order, so each use of this method yields the next record. Use it once per call.
+        """
+        return cls(storage_in_code([response, index], tool, arguments))
 
     @classmethod
     def of_verdict(cls, call: object, tool: str, arguments: Any) -> CallRecord:
-        """The record that is only a verdict: that of `consent`, which sees no response, and those of release 0.3.0."""
+        """Return a record that holds only a verdict. `call` is JSON data that distinguishes identical calls.
+
+        The function ``consent`` uses this form, because it sees no response of a model. Release 0.3.0 used it for all
+        verdicts.
+        """
         return cls(storage_in_code(call, tool, arguments, is_only_verdict=True))
 
     @property
     def is_durable(self) -> bool:
-        """Whether a run stores it."""
+        """Whether the record is stored in a run's journal."""
         return self._storage is not None
 
     @property
     def key(self) -> str | None:
-        """Its idempotency key; None until it has begun."""
+        """The call's idempotency key, or None if the call has not begun."""
         key: str | None = self.fields.get("key")
         return key and whole_key(key, self._root)
 
     @property
     def is_asked_again(self) -> bool:
-        """Whether its next try may have a decision of its own, as each had in release 0.3.0, which stored no key."""
+        """Old releases only: whether the journal may have a separate approval for the call's next try.
+
+        Release 0.3.0 asked about each try and stored no key. If a newer release has continued such a call, the field
+        ``asked_tries`` says how many tries there were by then.
+        """
         return self.key is None or self._tries.total() < self.fields.get("asked_tries", 0)
 
     def keep_key(self, key: str) -> None:
-        """Store its key. That omits the run, since a fork has other keys."""
+        """Store the call's idempotency key. The run's prefix is left out, because a fork has another one."""
         self.update(key=key.removeprefix(self._root))
 
     def next_try(self, tool: str, arguments: Any) -> Callable[[], None]:
-        """Count a try that is a step. The step calls the function first, and so gets the key of the first try.
+        """Count a new try of the call, and return a function that the try's step must call first.
 
-        A try with another tool or other arguments has another effect, so it has another key.
+        That function sets the step's idempotency key, so that repeating the call does not repeat its effect:
+
+        - The first try keeps the key of its own step, and stores it.
+        - A later try with the same tool and arguments gets the stored key.
+        - A try with another tool or other arguments has another effect, so it gets the stored key plus a digest.
         """
         digest = digest_of_arguments(tool, arguments)
         self._tries[digest] += 1
@@ -105,7 +139,8 @@ class CallRecord:
 
         def enter() -> None:
             step = agent_step()
-            if is_original and (is_first or self.key is None):  # in release 0.3.0, each try had its own
+            # Old releases only: a later try finds no key if 0.3.0 made the earlier ones, each with its own key.
+            if is_original and (is_first or self.key is None):
                 self.fields |= {} if is_first else {"asked_tries": self._tries.total()}
                 self.keep_key(step.idempotency_key)
             elif (key := self.key) is not None:
@@ -114,25 +149,33 @@ class CallRecord:
         return enter
 
     def next_passage(self, stage: str) -> str:
-        """Name its next passage through some guards. There is another after an approval or an interrupt."""
+        """Count another passage of the call through a stage of guards, and return a name for it.
+
+        The name is, for example, ``input 2``, or ``2`` for an empty `stage`. A call goes through its guards again after
+        an approval or an interrupt.
+        """
         self._passages[stage] += 1
         return f"{stage} {self._passages[stage]}".lstrip()
 
     def update(self, **fields: Any) -> None:
-        """Store fields. They are durable with the next record of the run."""
+        """Add fields and save the record without waiting. It becomes durable with the run's next write."""
         self._write(fields, is_awaited=False)
 
     def update_after_replay(self, **fields: Any) -> None:
-        """Likewise, but not before the code is known to fit the journal."""
+        """Add fields, but save the record only once the replay has shown that the code matches the journal."""
         self.fields |= fields
         if self._storage is not None:
             self._storage.after_replay(self.update)
 
     def commit(self, **fields: Any) -> Future[None]:
-        """Store fields now. The future ends when they are durable, or with `CancelledError` if the run was lost."""
+        """Add fields, save the record at once, and return a future that completes when it is durable.
+
+        The future fails with `CancelledError` if this pass ends first.
+        """
         return self._write(fields, is_awaited=True)
 
     def _write(self, fields: dict[str, Any], *, is_awaited: bool) -> Future[None]:
+        # Encode first, so that a value that is not JSON raises an error and leaves `fields` unchanged.
         data = encode(self.fields | fields).encode()
         self.fields |= fields
         if self._storage is not None:
@@ -143,53 +186,69 @@ class CallRecord:
 
 
 class Response:
-    """The records of the calls in a response that hosted code has got.
+    """The records of the tool calls in one response of a model, for an agent in `ctx.host`.
+
+    The records are created at once, in the model's order, so they do not depend on the order in which the framework
+    starts the calls. An adapter calls `take` when a call begins, and `put_back` if it stops to wait for people.
 
     Args:
-        name: identifies the response in its `ctx.host`.
-        calls: as the model made them.
+        name: JSON data that identifies the response within its `ctx.host`.
+        calls: the calls as the model requested them.
 
     Attributes:
-        parallel: makes the calls, in a framework that cancels all of them after the first error.
+        parallel: executes the calls. If one fails, it holds the error back until the running steps of the others have
+            ended, because the framework would cancel them.
+        _waiting: a pair of call and record for each call that has not been taken.
     """
 
     def __init__(self, name: object = None, calls: Iterable[ModelToolCall] = ()) -> None:
         self._name = name
         self.parallel = ParallelCalls()
-        self._waiting = [(one, self._record(place, one)) for place, one in enumerate(calls)]
+        self._waiting = [(call, self._record(index, call)) for index, call in enumerate(calls)]
 
-    def _record(self, place: int | None, call: ModelToolCall) -> CallRecord:
-        return CallRecord.in_code([self._name, call.id], place, call.tool, call.arguments)
+    def _record(self, index: int | None, call: ModelToolCall) -> CallRecord:
+        """Create the record of a call. `index` is None for a call that is not in the model's response."""
+        return CallRecord.in_code([self._name, call.id], index, call.tool, call.arguments)
 
     def find(self, call: ModelToolCall) -> CallRecord:
-        """Return the record of a call. Middleware may have changed its arguments, or made it up."""
-        similar = [one for one in self._waiting if one[0][:2] == call[:2]]
-        if not similar:
-            self._waiting += (similar := [(call, self._record(None, call))])
-        return min(similar, key=lambda one: one[0] != call)[1]
+        """Return the record of a call that has not been taken.
+
+        Middleware may have changed the call's arguments, so the id and the tool suffice for a match. If middleware has
+        made the call up, a new record is created.
+        """
+        # Each pair is (call, record), and ``[:2]`` of a call is its id and its tool.
+        candidates = [pair for pair in self._waiting if pair[0][:2] == call[:2]]
+        if not candidates:
+            self._waiting += (candidates := [(call, self._record(None, call))])
+        # Prefer a call whose arguments are equal too, or else take the first.
+        return min(candidates, key=lambda pair: pair[0] != call)[1]
 
     def take(self, call: ModelToolCall) -> CallRecord:
-        """Likewise, for a call that begins. An equal call gets another record."""
+        """Return and remove the record of a call that begins, so that an identical call gets another record."""
         record = self.find(call)
-        self._waiting = [one for one in self._waiting if one[1] is not record]
+        self._waiting = [pair for pair in self._waiting if pair[1] is not record]
         return record
 
     def put_back(self, call: ModelToolCall, record: CallRecord) -> None:
-        """Note that a call will begin again, after people have answered."""
+        """Return a record to the response, because its call will begin again after people have answered."""
         self._waiting.append((call, record))
 
     def block_all_but(self, calls: Iterable[ModelToolCall]) -> None:
-        """Record that a guard has removed the other calls. A replay in which it does not must not execute them."""
-        kept = {call[:2] for call in calls}
+        """Mark the calls that are missing from `calls` as blocked, because a guard has removed them.
+
+        The mark keeps a later replay from executing such a call if the guard then leaves it in.
+        """
+        ids_and_tools = {call[:2] for call in calls}
         run = workflow_run()
+        # During a replay, store nothing: an earlier pass has come this far, and its guards may have decided otherwise.
         if run is None or run.has_more_to_replay:
             return
         for call, record in self._waiting:
-            if call[:2] not in kept and not record.fields:
+            if call[:2] not in ids_and_tools and not record.fields:
                 record.update(blocked=BLOCKED)
 
 
 def has_lone_verdicts() -> bool:
-    """Whether an earlier pass has left a record that is only a verdict."""
+    """Return whether an earlier pass has stored a record that `CallRecord.of_verdict` created."""
     run = workflow_run()
     return run is not None and run.has_lone_verdicts()

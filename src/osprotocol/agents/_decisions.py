@@ -1,4 +1,10 @@
-"""How an adapter decides about a tool call, and what it tells the model about the decision."""
+"""Decides whether an agent may make a tool call, and words the decision for the model.
+
+A *policy* maps each call to a *rule*: `Allow`, `Ask` or `Deny` (`policy.py`). It is either a mapping, whose keys are
+tool names or patterns, or a function. An adapter first finds the current rule, and makes a `Verdict` of it
+(`_verdicts.py`), which keeps the rule that the call got in an earlier pass. It then calls `decide` or `outcome_of`,
+which ask people if necessary and return an `Outcome`.
+"""
 
 from __future__ import annotations
 
@@ -13,14 +19,19 @@ from osprotocol.agents.consent import Decision, _apply, _rejection_notice, ask
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, _restrictions, _rule_in, names, rule_for
 
 ALLOW_ALL: Policy = {"*": Allow()}
-"""The policy of an agent that has none."""
+"""The policy that applies if the user has given none."""
 
 
 class Outcome(NamedTuple):
-    """A `Decision` as an adapter needs it.
+    """The decision about a tool call, with the text that explains it to the model.
 
     Attributes:
-        notice: for the model. It replaces the result of a call that is not allowed, and precedes that of an edited one.
+        allowed: whether the tool may run.
+        arguments: the arguments to run it with. Approvers may have edited them.
+        notice: a text for the model, or empty. It replaces the result of a call that is not allowed, and precedes the
+            result of an edited call.
+        by: the people who decided; empty if the policy did.
+        was_asked: whether the rule was `Ask`.
     """
 
     allowed: bool
@@ -31,40 +42,49 @@ class Outcome(NamedTuple):
 
 
 def may_hold(policy: Policy, tool: str) -> bool:
-    """Whether a policy may do anything but allow a new call of a tool."""
+    """Return whether a policy might deny a new call of a tool, or require an approval for it."""
     return callable(policy) or not isinstance(rule_for(policy, tool, {}), Allow)
 
 
 def has_rule(policy: Policy, tool: str) -> bool:
-    """Whether a policy says anything about a tool, instead of leaving it to the default."""
+    """Return whether a policy has a rule for a tool, instead of leaving it to the default. A function always has."""
     return callable(policy) or _rule_in(policy, tool) is not None
 
 
 def singles_out(policy: Policy, tool: str, arguments: dict[str, Any]) -> bool:
-    """Whether a policy names a tool, or restricts it with another key than ``*``."""
+    """Return whether a policy names a tool, or restricts it with a pattern other than ``*``."""
     return names(policy, tool, arguments) or (not callable(policy) and any(_restrictions(policy, (tool,))))
 
 
 def rule_with_aliases(policy: Policy, tool: str, aliases: list[str], arguments: dict[str, Any]) -> Allow | Ask | Deny:
-    """The rule for a call of a tool that has several names. A pattern may match any of them."""
+    """Return the rule for a call of a tool that has several names. A pattern may match any of the names."""
     rule = None if callable(policy) else _rule_in(policy, tool, *aliases)
     return rule or rule_for(policy, tool, arguments)
 
 
 def current_rule(policy: Policy, tool: str, arguments: dict[str, Any], *, is_guarded: bool) -> Allow | Ask | Deny:
-    """The rule for a new call. If the tool itself wants an approval, only a rule that names the tool lifts that."""
+    """Return the rule for a new call.
+
+    `is_guarded` says that the tool itself is declared to need an approval. An `Allow` then becomes an `Ask`, unless the
+    policy names the tool.
+    """
     rule = rule_for(policy, tool, arguments)
     return Ask() if is_guarded and isinstance(rule, Allow) and not names(policy, tool, arguments) else rule
 
 
 async def decide(verdict: Verdict, key: str, schema: Mapping[str, Any] | None) -> Outcome | None:
-    """Whether a hosted agent may make a call. None if people must be asked, and no workflow runs the agent.
+    """Decide about a call of a hosted agent, asking people if the verdict requires it.
 
     Args:
-        verdict: on the call.
-        key: of the `ctx.host` in which people are asked, so that they can be asked about several calls at once.
-        schema: JSON Schema of the arguments. People may change them if it is one that requests can have. Whether
-            arguments that do not fit it can be converted is for the framework to say.
+        verdict: the verdict on the call.
+        key: the key for a nested `ctx.host` in which people are asked. With one host per call, several calls can wait
+            for approvals at once.
+        schema: the JSON Schema of the arguments. People may edit the arguments unless it is None or unsuitable for a
+            request. Arguments that do not fit it are not rejected here, because the framework may be able to convert
+            them.
+
+    Returns:
+        The outcome, or None if people must be asked but cannot be, because this is a step or no workflow is running.
     """
     ctx = workflow_context()
 
@@ -77,9 +97,11 @@ async def decide(verdict: Verdict, key: str, schema: Mapping[str, Any] | None) -
 
 
 async def outcome_of(verdict: Verdict, ask_people: Callable[[Ask], Awaitable[Decision]]) -> Outcome:
-    """Apply a verdict, and put the decision into words for the model."""
+    """Apply a verdict, and return the decision with its notice for the model. `ask_people` is called for an `Ask`."""
     decision = await _apply(verdict, ask_people)
     notice = decision.reason
+    # Old releases only: if a release up to 0.2.0 has delivered the decision, later records contain its wording, which
+    # was the bare reason.
     if not verdict.is_from_release:
         if decision.allowed and decision.arguments != verdict.arguments:
             notice = edit_notice(decision.by, decision.arguments)
@@ -89,16 +111,20 @@ async def outcome_of(verdict: Verdict, ask_people: Callable[[Ask], Awaitable[Dec
 
 
 def edit_notice(by: tuple[str, ...], arguments: dict[str, Any]) -> str:
-    """The text that precedes the result of an edited call."""
+    """Return the text that precedes the result of a call whose arguments the people in `by` have edited."""
     return f"{', '.join(by)} changed the arguments of this call to {arguments}.\n\n"
 
 
 def stop_if_removed(tool: str, arguments: dict[str, Any], history: History) -> None:
-    """Stop the run if the journal has a call of a tool that the agent does not have.
+    """Stop the run if the journal has this call of a tool that the agent no longer has.
+
+    Call this only for an unknown tool. If the journal has no such call, for example because the model has made the name
+    up, nothing happens.
 
     Raises:
         CancelledError: the run was stopped.
     """
+    # Take the records of the call's step if it has begun, or else those of an approval for exactly this call.
     records = history.execution if history.has_begun else history.question_about(tool, arguments) and history.questions
     if current_host() is not None and records and records[0].is_position_kept:
         text = (
@@ -109,7 +135,11 @@ def stop_if_removed(tool: str, arguments: dict[str, Any], history: History) -> N
 
 
 def _is_lenient(question: str, payload: dict[str, Any]) -> bool:
-    """62416b8 denied a call whose arguments did not fit, without a record. What followed from that is replayed."""
+    """Return whether to ask people about a call although its arguments do not fit the tool's schema.
+
+    Old releases only: the answer is False if 0.1 (commit 62416b8) made the call. That release denied such a call
+    without a record, so a replay of its journal may ask only if the journal has the request.
+    """
     host = current_host()
     if host is None or not (host.has_old_steps and host.is_replaying):
         return True

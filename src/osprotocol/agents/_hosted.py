@@ -1,4 +1,13 @@
-"""What the adapters share: a call that an agent framework makes, in whichever of its tasks, becomes a step."""
+"""The functions with which all adapters turn the model and tool calls of an agent into steps.
+
+A workflow runs an agent as hosted code: ``await ctx.host(agent.run(...))``. The framework calls the adapter from its
+own asyncio tasks and passes no `ctx`, so these functions find the run through context variables. The central one is
+`as_step`. The others say where the code is executing, look up records in the journal, log warnings, and keep the
+journals of old releases replayable. Most are thin wrappers around `_runtime/adapters.py`.
+
+The *workflow's own code* is all code in a run that is not inside a step. The parameters `name`, `call` and `content`
+identify a step throughout this file; `as_step` explains them.
+"""
 
 from __future__ import annotations
 
@@ -37,8 +46,11 @@ from osprotocol.protocol.timeout import Timeout, TimeoutDict
 from osprotocol.workflow import OwnCode, StepDefinition, Workflow, running
 
 _NOT_IN_A_NAME = re.compile(r"^[.:-]|[^A-Za-z0-9_.:-]+")
+"""Matches the characters that a step's name may not contain, or may not begin with."""
 _DIGEST = 8
+"""The number of hexadecimal digits that `step_name` appends to a name that it had to change."""
 _WARNS = "_osprotocol_warns"
+"""The attribute in which a wrapper from `warn_of_calls` keeps the original method."""
 INTERRUPTED = "interrupted, outcome unknown"
 """The result of a tool call that had not ended when its turn was stopped."""
 
@@ -61,14 +73,19 @@ class StepSettings(TypedDict, total=False):
 
 
 def settings_of(tools: Mapping[str, StepSettings], name: str, function: object = None) -> StepSettings:
-    """Return the options for the steps of a tool. They override those of its function, and ``*`` is for all others."""
+    """Return the step options for the tool `name`, whose Python function is `function`.
+
+    `tools` has the user's options by tool name, where ``*`` stands for all other tools. They override the options that
+    the function declares; see `with_declared`.
+    """
     return with_declared(tools.get(name, tools.get("*", StepSettings())), function)
 
 
 def with_declared(settings: StepSettings, function: object) -> StepSettings:
-    """Return a copy of some options, added to those of a tool's or node's function if that is a `@step` with a limit.
+    """Return a copy of `settings`, completed with the options of `function` if that is a `@step` with a limit.
 
-    Any other `@step` is a plain function to an agent, as in earlier releases, whose programs must not begin to retry.
+    The options of a `@step` without a limit are ignored. Earlier releases treated it as a plain function, and programs
+    written for them must not suddenly begin to retry.
     """
     definition = _definition_of(function)
     if definition is None or definition.options.limit is None:
@@ -78,73 +95,82 @@ def with_declared(settings: StepSettings, function: object) -> StepSettings:
 
 
 def _definition_of(function: object) -> StepDefinition | None:
-    """Return the definition of a step or task. A callable object's `__getattr__` is not asked."""
+    """Return the definition of a `@step` or a task, or None for any other object."""
     if isinstance(function, Workflow):
         return function._step
+    # Read the attribute only from real functions, because a callable object may have its own `__getattr__`.
     is_function = inspect.isfunction(function) or inspect.ismethod(function)
     return getattr(function, "__osp_step__", None) if is_function else None
 
 
 def workflow_context() -> Context | None:
-    """The context of the workflow that runs an agent here. None elsewhere and in steps: there, agents run as always.
+    """Return the workflow's context, or None inside a step or outside a run.
+
+    With None, an adapter makes no steps, and lets the framework work as usual.
 
     Raises:
         WorkflowDefinitionError: the workflow runs the agent without ``ctx.host``.
     """
-    here = running.get()
-    if not isinstance(here, OwnCode):
+    current_code = running.get()
+    if not isinstance(current_code, OwnCode):
         return None
     if current_host() is None:
         advice = "write 'await ctx.host(...)' around its call"
-        raise here.misused(WorkflowDefinitionError("agent", f"runs in a workflow without ctx.host; {advice}"))
-    return here.context
+        raise current_code.misused(WorkflowDefinitionError("agent", f"runs in a workflow without ctx.host; {advice}"))
+    return current_code.context
 
 
 def running_step() -> CurrentStep | None:
-    """The step that runs here; None elsewhere."""
-    here = running.get()
-    return here if isinstance(here, CurrentStep) else None
+    """Return the step that is executing, or None outside a step."""
+    current_code = running.get()
+    return current_code if isinstance(current_code, CurrentStep) else None
 
 
 def agent_step() -> AgentStep:
-    """Likewise, in the body of an `as_step`."""
+    """Return the executing step, for its adapter to control. Call this only in the `body` of an `as_step`."""
     step = as_agent_step(running_step())
     assert step is not None
     return step
 
 
 def this_run() -> WorkflowRun:
-    """The current run, for code that only a run executes."""
+    """Return the current run. Call this only in code that cannot execute outside a run."""
     run = workflow_run()
     assert run is not None
     return run
 
 
 def key_prefix() -> str:
-    """What the idempotency keys of the current run begin with; empty outside a run."""
+    """Return the prefix of the current run's idempotency keys, or an empty string outside a run."""
     run = workflow_run()
     return "" if run is None else run.key_prefix
 
 
 def _host() -> AgentHost | None:
-    """The `ctx.host` whose own code runs here; None in its steps."""
+    """Return the enclosing `ctx.host`, or None if there is none or a step is executing."""
     return current_host() if isinstance(running.get(), OwnCode) else None
 
 
 def is_hosted() -> bool:
-    """Whether code runs here that a workflow gave to ``ctx.host``, and that is no step."""
+    """Return whether the current code is inside ``ctx.host`` and not inside a step."""
     return _host() is not None
 
 
 def warn(text: str, *, in_steps: bool = False) -> None:
-    """Add a warning to the log of the run whose workflow's own code runs here, or its step, unless the log has it."""
+    """Add a warning to the run's log, unless the log already has it.
+
+    Nothing happens outside a run. Inside a step, the warning is logged only with `in_steps`.
+    """
     run = workflow_run()
     if run is not None and (in_steps or isinstance(running.get(), OwnCode)):
         run.warn(text)
 
 
 def warn_of_calls(owner: Any, name: str, text: str) -> None:
-    """Warn whenever a workflow's own code calls a method of an object or class. The method does what it did."""
+    """Patch the method `name` of an object or class, so that it warns when the workflow's own code calls it.
+
+    The method otherwise works as before. Nothing happens if it is missing, is already patched, or cannot be replaced.
+    """
     method = getattr(owner, name, None)
     if not inspect.isroutine(method) or hasattr(method, _WARNS):
         return
@@ -156,20 +182,20 @@ def warn_of_calls(owner: Any, name: str, text: str) -> None:
     async def async_call(*args: Any, **options: Any) -> Any:
         return await call(*args, **options)
 
-    warning = wraps(method)(async_call if inspect.iscoroutinefunction(method) else call)
-    vars(warning)[_WARNS] = method
+    wrapper = wraps(method)(async_call if inspect.iscoroutinefunction(method) else call)
+    vars(wrapper)[_WARNS] = method
     with suppress(AttributeError, ValueError):  # the object is frozen
-        setattr(owner, name, warning)
+        setattr(owner, name, wrapper)
 
 
 def without_warning(method: Any) -> Any:
-    """The method as it was before `warn_of_calls`."""
+    """Return the original of a method that `warn_of_calls` has patched, or else the method itself."""
     return getattr(method, _WARNS, method)
 
 
 @contextmanager
 def setting(variable: ContextVar[Any], value: Any) -> Iterator[None]:
-    """Give a context variable a value in the block."""
+    """Set a context variable for the duration of the block."""
     token = variable.set(value)
     try:
         yield
@@ -178,54 +204,66 @@ def setting(variable: ContextVar[Any], value: Any) -> Iterator[None]:
 
 
 def exposing() -> AbstractContextManager[Callable[[], None]]:
-    """Around a step whose parts may reach the code while it executes. It calls the function first, in any thread."""
+    """Return a context manager to put around a step whose output may reach hosted code before the step ends.
+
+    An example is a model's step that streams tokens. The manager yields a function, which the step calls, from any
+    thread, before it passes on output. A replay gets that output only from the step's record, so the code's next
+    operation then waits for the end of the block.
+    """
     host = _host()
     assert host is not None
     return host.exposing()
 
 
 async def wait_for_exposed() -> None:
-    """Wait for those steps, before a stream that the code has left is closed and cancels them."""
+    """Wait for the steps whose output hosted code has already seen; see `exposing`.
+
+    Call this before closing a stream that the code has abandoned, because closing it cancels those steps.
+    """
     if (host := _host()) is not None:
         await host.wait_for_exposed()
 
 
 def label_of(kind: str, content: Any, proposed: str) -> str:
-    """The label that the same thing had in earlier passes, such as the id of an agent's run; else `proposed`.
+    """Return the label that something had in earlier passes, or `proposed` if it is new.
 
-    It is stored with the next step of this task, and must have no ``,`` and no ``@``.
+    This keeps a random id, such as that of an agent's run, stable on replay. The thing is recognized by its `kind` and
+    `content`. The label is stored with the next step of this task, and must not contain ``,`` or ``@``.
     """
     host = _host()
     return proposed if host is None else host.label(kind, content, proposed)
 
 
 def remembered(name: str, call: object, make: Callable[[], Any]) -> Any:
-    """What a function gave when hosted code first came here, for callers that cannot await a step. Must be JSON."""
+    """Call `make` and record its JSON result, or return the result that an earlier pass has recorded.
+
+    This takes the place of a step for synchronous hosted code, which cannot await one.
+    """
     host = _host()
     assert host is not None
     return host.remember(name, call, make)
 
 
 def is_replaying() -> bool:
-    """Whether the journal has operations that the code has yet to ask for, or to get the outcome of."""
+    """Return whether the journal has operations that hosted code has yet to call, or to get the outcome of."""
     host = _host()
     return host is not None and host.is_replaying
 
 
 def is_old_journal() -> bool:
-    """Whether a release up to 62416b8 began the outermost `ctx.host` here. The answer is the same in every pass."""
+    """Old releases only: return whether 0.1 began the outermost `ctx.host`. The answer is the same in every pass."""
     host = _host()
     return host is not None and host.has_old_steps
 
 
 def is_recorded(name: str, call: object, content: Any = None) -> bool:
-    """Whether the journal has the step that `as_step` would make now."""
+    """Return whether the journal has the step that `as_step` would make for these arguments."""
     host = _host()
     return host is not None and host.has_record(NextCall.of_step(step_name(name), call, content))
 
 
 def record_of(name: str, call: object, content: Any = None) -> PastOperation | None:
-    """The record of that step, even if a retry has undone it; None if the journal does not have it."""
+    """Return the record of the step that `as_step` would make, even if a retry has undone it, or else None."""
     host = _host()
     if host is None or not host.past_names:
         return None
@@ -233,13 +271,23 @@ def record_of(name: str, call: object, content: Any = None) -> PastOperation | N
 
 
 def takes_new_path(place: Any, *, is_recorded: bool = False) -> bool:
-    """Whether hosted code may differ from release 0.2.0 at a place, because no worker of that release came there."""
+    """Return whether an adapter may behave differently from release 0.2.0 at a point in its code.
+
+    This works like `ctx.patched`: the answer is False if a release up to 0.2.0 may have reached that point, and it is
+    the same in every pass. `place` is any data that identifies the point. With `is_recorded`, which says that the
+    journal already has the operation there, no new choice is stored.
+    """
     host = _host()
     return host is None or host.takes_new_path(place, is_recorded=is_recorded)
 
 
 def keeps_stopped_turn(name: str, call: object) -> bool:
-    """Whether code that got a `CancelledError` makes this step. Releases up to 0.2.0 went on without it."""
+    """Return whether a cancelled agent should make the step that saves its unfinished conversation.
+
+    The answer is False outside hosted code, and if the `CancelledError` only means that this pass is over. It is also
+    False when replaying a journal of a release up to 0.2.0, which continued without that step. If it is True, workers
+    of those releases are kept from the run.
+    """
     host = _host()
     if host is None or host.run.is_gone:
         return False
@@ -250,37 +298,45 @@ def keeps_stopped_turn(name: str, call: object) -> bool:
 
 
 def name_without_suffix(name: str, suffix: str, call: object, others: tuple[str, ...]) -> str:
-    """The name for a step to which releases up to 0.2.0 added a suffix: that of its next record, or else `name`.
+    """Old releases only: return the name for a step to which releases up to 0.2.0 added a suffix.
+
+    If the journal has this call under a name of the form ``NAME.SUFFIX``, the name of its earliest matching record is
+    returned, so that the record is replayed. Otherwise, the result is `name`.
 
     Args:
-        name: without a suffix.
-        suffix: what those releases would add today. The journal may have another one.
+        name: the name without a suffix.
+        suffix: what those releases would add today, or an empty string. The journal may have a different suffix.
         call: see `as_step`.
-        others: the beginnings of suffixes that make it the name of another step.
+        others: the beginnings of the suffixes that belong to other kinds of steps.
     """
     host, prefix = _host(), _NOT_IN_A_NAME.sub("_", f"{name}.")
     if host is None:
         return name
-    known = host.past_names
-    old = [one for one in known if one.startswith(prefix) and not one.removeprefix(prefix).startswith(others)]
+    past_names = host.past_names
+    suffixed_names = [
+        past_name
+        for past_name in past_names
+        if past_name.startswith(prefix) and not past_name.removeprefix(prefix).startswith(others)
+    ]
     name_by_event = {
-        record.event_number: one
-        for one in ((*old, step_name(name)) if old else ())
-        if (record := host.find(NextCall.of_step(one, call)))
+        record.event_number: candidate
+        for candidate in ((*suffixed_names, step_name(name)) if suffixed_names else ())
+        if (record := host.find(NextCall.of_step(candidate, call)))
     }
+    # An old worker would look for the new step under the suffixed name, so keep such workers from the run.
     if suffix and not name_by_event:
         host.run.require_format(STABLE_REPLAY)
     return name_by_event[min(name_by_event)] if name_by_event else name
 
 
 def is_hosted_recorded(key: str | None) -> bool:
-    """Whether the journal has something of the `ctx.host` with this key that would begin now."""
+    """Return whether the journal has any record of the next nested `ctx.host` with this key."""
     host = _host()
     return host is not None and host.has_record(NextCall.of_host(key))
 
 
 def step_records(name: str, call: object, content: Any = None) -> list[PastOperation]:
-    """The record of the step that `as_step` would make now, if it would replay or reuse one."""
+    """Return the record that `as_step` would replay or reuse for these arguments, in a list, or an empty list."""
     host = _host()
     if host is None or not host.past_names:
         return []
@@ -288,24 +344,28 @@ def step_records(name: str, call: object, content: Any = None) -> list[PastOpera
 
 
 def host_records(key: str, content: Any = None) -> list[PastOperation]:
-    """Likewise, the records in the `ctx.host` with this key that would begin now."""
+    """Return the records that the next nested `ctx.host` with this key would replay or reuse."""
     host = _host()
     return [] if host is None else host.find_replayable(NextCall.of_host(key, content))
 
 
 def has_steps(suffixes: tuple[str, ...]) -> bool:
-    """Whether the journal has a step, anywhere, whose name has one of these endings."""
+    """Return whether the run's journal has any operation whose name ends in one of the suffixes."""
     run = workflow_run()
     return run is not None and any(operation.name.endswith(suffixes) for operation in run.past_operations())
 
 
 def step_name(name: str) -> str:
-    """A name that a step can have. What is too long or has other characters ends in a digest of the whole."""
-    plain = name if is_stopped_turn_name(name) else _NOT_IN_A_NAME.sub("_", name)
-    if plain == name and len(name) <= limits.NAME_CHARACTERS:
+    """Return a valid step name for any text.
+
+    A name that is too long or has invalid characters is cleaned up and gets a digest of the original, so that different
+    names stay different. For example, ``my tool`` becomes ``my_tool-`` and eight hexadecimal digits.
+    """
+    cleaned = name if is_stopped_turn_name(name) else _NOT_IN_A_NAME.sub("_", name)
+    if cleaned == name and len(name) <= limits.NAME_CHARACTERS:
         return name
     digest = hashlib.sha256(name.encode()).hexdigest()[:_DIGEST]
-    return f"{plain[: limits.NAME_CHARACTERS - _DIGEST - 1]}-{digest}"
+    return f"{cleaned[: limits.NAME_CHARACTERS - _DIGEST - 1]}-{digest}"
 
 
 async def as_step(
@@ -320,20 +380,20 @@ async def as_step(
     content: Any = None,
     user_call: UserCall | None = None,
 ) -> Any:
-    """Make a call as a step of the workflow whose code asks for it, in code that `ctx.host` runs.
+    """Execute or replay `body` as a step of the current workflow, and return its result. Only for hosted code.
 
     Args:
-        name: what people see: ``AGENT.model`` for a model, ``AGENT.TOOL`` for a tool.
-        call: tells this call from others of that name, and must be the same on replay. For example, the id of a tool
-            call, or nothing if such calls follow one after another. Must be JSON.
+        name: the name that people see: ``AGENT.model`` for a model, ``AGENT.TOOL`` for a tool.
+        call: JSON data that distinguishes this call from others of that name, and must be the same on replay. An
+            example is the id of a tool call. It may be None if such calls are made one after another.
         body: makes the call. `current_step()` works in it.
         codec: stores the result and errors. Default: JSON.
-        settings: options of the step.
-        raises: exception types that are raised as themselves.
-        shared: live objects by name. What the step changes in their data is changed on replay too.
-        content: what the call is about, such as its prompt. It tells apart calls with the same `name` and `call` that
-            are made side by side, and need not be the same on replay.
-        user_call: the call of a tool or node that it makes, for its limit.
+        settings: the options of the step.
+        raises: the exception types that reach the caller as themselves.
+        shared: live objects by name. The step's changes to their data are recorded, and repeated on replay.
+        content: what the call is about, such as its prompt. It distinguishes concurrent calls with the same `name` and
+            `call`, and need not be the same on replay.
+        user_call: the call of the user's tool or node, from which the step's limit gets its default name and its key.
 
     Raises:
         WrongTaskError: the agent does not run in ``ctx.host``.
@@ -343,6 +403,7 @@ async def as_step(
     if given_limit is not None:
         user_call = user_call or UserCall(name)
         options["limit"] = limit_of_step(given_limit, step_name(user_call.name), user_call)
+    # The guard fails the run if `body` calls a limited step as a plain function, which would bypass that limit.
     guarded = partial(LimitGuard(given_limit, getattr(options.get("limit"), "name", None)).run, body)
     return await call_as_step(
         step_name(name), call, guarded, codec=codec, shared=shared, content=content, raises=raises, **options

@@ -1,4 +1,7 @@
-"""Where an adapter relies on what its framework does not promise, it checks that first."""
+"""Checks that an agent framework still has the private details on which its adapter relies.
+
+A new release of a framework may remove such a detail. The check turns that into an error that says what to do.
+"""
 
 from importlib.metadata import version
 
@@ -6,13 +9,24 @@ from osprotocol.errors import WorkflowDefinitionError
 from osprotocol.workflow import OwnCode, running
 
 
-def require_internal(is_there: object, package: str, what: str) -> None:
-    """Raise unless a package has something: `ImportError`, or in a run a `WorkflowDefinitionError` that fails it."""
-    if is_there:
+def require_internal(is_present: object, package: str, feature: str) -> None:
+    """Raise an error unless `is_present` is true.
+
+    Args:
+        is_present: the result of the caller's check for the detail.
+        package: the name of the framework's distribution, such as ``langgraph``.
+        feature: a description of the detail, for the message.
+
+    Raises:
+        ImportError: the detail is missing, and no run is executing.
+        WorkflowDefinitionError: the detail is missing, and this is a workflow's code or a step.
+    """
+    if is_present:
         return
-    release, here = f"{package} {version(package)}", running.get()
-    problem = f"lacks {what}, which osprotocol needs; upgrade osprotocol, or install an earlier {package}"
-    if here is None:
+    release, current_code = f"{package} {version(package)}", running.get()
+    problem = f"lacks {feature}, which osprotocol needs; upgrade osprotocol, or install an earlier {package}"
+    if current_code is None:
         raise ImportError(f"{release} {problem}")
     error = WorkflowDefinitionError(release, problem)
-    raise here.misused(error) if isinstance(here, OwnCode) else error  # frameworks make texts of errors
+    # A framework may catch the error and show it to the model. `misused` records it, so that the run fails anyway.
+    raise current_code.misused(error) if isinstance(current_code, OwnCode) else error

@@ -1,1 +1,4 @@
-"""The parts of `run_graph`, and what all graphs need: threads, stores, interrupts and keys."""
+"""The parts of `run_graph`, and the support for threads, stores, interrupts and keys that all graphs need.
+
+LangChain's agents are graphs too, so `_langchain` builds on this package.
+"""

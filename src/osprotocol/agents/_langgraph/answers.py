@@ -1,7 +1,12 @@
-"""Gives each ``interrupt()`` the answer to its own question. LangGraph hands out a task's answers in turn.
+"""Makes sure that each ``interrupt()`` in a LangGraph node gets the answer to its own question.
 
-``interrupt()`` asks its task's counter for the index of its answer. Ours reads the question from the caller's frame,
-since LangGraph passes it nowhere, and returns the index of the answer that people gave to it.
+LangGraph resumes a *task*, which is one invocation of a node, by running it again from its start. It keeps the answers
+in the list ``resume`` of the task's *scratchpad*, and hands them out in order. If the node asks something else this
+time, or parallel tools ask in another order, an approval would go to the wrong question.
+
+``interrupt()`` gets the index of its answer from the scratchpad's ``interrupt_counter``. `Answers` replaces that
+counter with a function that finds the answer by its question. If no answer fits, the task is interrupted, and people
+are asked again. The checkpointer knows which question each answer is for (`Questions` in `threads.py`).
 """
 
 from __future__ import annotations
@@ -34,22 +39,37 @@ from osprotocol.agents._langgraph.threads import RESUME, Questions, Thread
 from osprotocol.errors import WorkflowDefinitionError
 
 _ROUNDS = 3
-"""How many answers in a row may be given in vain."""
+"""The number of unused answers in a row at which a node fails, instead of asking yet again."""
 _ADVICE = "compute what it asks about, such as a draft, an id or the time, in an earlier node or a task"
 
+# `Answers._index` relies on these two details of the source of ``interrupt()``.
 _code = inspect.unwrap(interrupt).__code__
 require_internal("interrupt_counter" in _code.co_names, "langgraph", "the counter in interrupt()")
 require_internal("value" in _code.co_varnames, "langgraph", "the parameter value of interrupt()")
 
 
 class Answers:
-    """The answers that one execution of a task has.
+    """Matches the answers of a task to the questions that one execution of the task asks.
+
+    Run the task's code inside `matching`.
 
     Args:
-        config: of the task.
-        caller_by_index: the call that first got each answer. Another tool with the same question does not get it.
-        discards: whether to delete the answers from the first that does not fit. Another run may resume the task,
-            and would not know their questions.
+        config: LangGraph's config for the task.
+        caller_by_index: for each answer, the name of the tool call that first got it, so that another tool with the
+            same question does not get it. It is updated in place. Only the step of a node passes it (`steps.py`), and
+            keeps it between executions.
+        discards: whether to delete the first unused answer and all later ones when a question finds no answer. This is
+            for tasks in the user's checkpointer: another run may resume them, and would not know the questions of those
+            answers.
+
+    Attributes:
+        task: LangGraph's id of the task.
+        is_checked: set by `_langchain/tools.py` once a tool's step has checked for unused answers, so that the
+            surrounding node does not.
+        _questions: a digest of the question for each answer, by index. It is empty unless the task was resumed.
+        _is_of_step: whether the task is a step's own node, and not, for example, a node of a graph inside that step.
+        _root: the prefix of the run's idempotency keys, which changes in a fork.
+        _used: the indexes of the answers that this execution has used.
     """
 
     def __init__(
@@ -58,9 +78,10 @@ class Answers:
         self._config, self._options, self._discards = config, options_of(config), discards
         self._name = config["metadata"]["langgraph_node"]
         self._scratchpad, saver = self._options[SCRATCHPAD], self._options.get(CONFIG_KEY_CHECKPOINTER)
-        by_task = saver.questions if isinstance(saver, Scratch | Thread | NodeSaver) else Questions()
+        questions_by_task = saver.questions if isinstance(saver, Scratch | Thread | NodeSaver) else Questions()
+        # A task's namespace ends in ``NODE:TASK_ID``.
         self.task = config["metadata"]["langgraph_checkpoint_ns"].rpartition(":")[2]
-        self._questions, self._is_of_step = by_task.get(self.task, {}), caller_by_index is not None
+        self._questions, self._is_of_step = questions_by_task.get(self.task, {}), caller_by_index is not None
         self._root = key_prefix()
         self._caller_by_index = {} if caller_by_index is None else caller_by_index
         self._used: set[int] = set()
@@ -69,9 +90,13 @@ class Answers:
 
     @contextmanager
     def matching(self) -> Iterator[RunnableConfig]:
-        """The config for the task's code. The graphs that it calls get matching answers too."""
-        place = [self._name, self._config["metadata"]["langgraph_step"], len(self._scratchpad.resume)]
-        if not self._questions or (is_hosted() and not takes_new_path(place)):
+        """Yield the config for the task's code, in which answers are matched to their questions.
+
+        This also applies to graphs that the code calls. The config is unchanged if the task was not resumed, or if a
+        release up to 0.2.0, which did not match answers, has come this far.
+        """
+        code_point = [self._name, self._config["metadata"]["langgraph_step"], len(self._scratchpad.resume)]
+        if not self._questions or (is_hosted() and not takes_new_path(code_point)):
             yield self._config
             return
         self._is_matching = True
@@ -84,35 +109,44 @@ class Answers:
             raise
 
     def use(self, marks: Sequence[str]) -> bool:
-        """Use up the answers of a finished call, if they still stand. A fork may have others."""
+        """Mark the answers that a finished tool call has used, so that the call can be skipped.
+
+        `marks` are the values of `_mark` in the call's record. Return False, and mark nothing, if any of those answers
+        no longer applies, as may happen in a fork.
+        """
         index_by_mark = {self._mark(index): index for index in range(len(self._scratchpad.resume))}
-        if stand := set(marks) <= {self._root, *index_by_mark}:
+        if are_valid := set(marks) <= {self._root, *index_by_mark}:
             self._used |= {index for mark, index in index_by_mark.items() if mark in marks}
-        return stand
+        return are_valid
 
     def _mark(self, index: int) -> str:
-        """Identify an answer. The step cannot see one in an inner graph, so that stands until the run is forked."""
+        """Return a stable identifier of an answer, for the record of the tool call that uses it.
+
+        A step cannot see the answers of an inner graph. Those are identified by the run's key prefix instead, so they
+        count as valid until the run is forked.
+        """
         return digest_of([index, self._scratchpad.resume[index]]) if self._is_of_step else self._root
 
     def unused(self) -> list[Any]:
-        """The newest answer, in a list, unless the task has used it."""
+        """Return a list with the newest answer if the task has not used it, or else an empty list."""
         answers = self._scratchpad.resume if self._is_matching else []
         return [] if len(answers) - 1 in self._used else answers[-1:]
 
     def check(self) -> None:
-        """Say why people are asked again, if the task has stopped without using the newest answer.
+        """Warn that people are asked again, if the task was interrupted without having used its newest answer.
 
         Raises:
-            WorkflowDefinitionError: that has happened several times in a row.
+            WorkflowDefinitionError: that has happened `_ROUNDS` times in a row.
         """
-        unused = 0 if self.is_checked else len(self._scratchpad.resume) - 1 - max(self._used, default=-1)
+        # Count the answers after the last one that was used.
+        unused_count = 0 if self.is_checked else len(self._scratchpad.resume) - 1 - max(self._used, default=-1)
         run = workflow_run()
-        # A retry may come with a repair.
+        # A retry of the run may come with fixed code, so do not fail again before there is a new outcome.
         is_retried = not is_hosted() and run is not None and not run.has_new_outcome
-        if unused >= _ROUNDS and not is_retried:
-            problem = f"asks another question each time it runs, so {unused} answers could not count; {_ADVICE}"
+        if unused_count >= _ROUNDS and not is_retried:
+            problem = f"asks another question each time it runs, so {unused_count} answers could not count; {_ADVICE}"
             raise WorkflowDefinitionError(self._name, problem) from None
-        if unused:
+        if unused_count:
             self._warn()
 
     def _warn(self) -> None:
@@ -121,20 +155,34 @@ class Answers:
         )
 
     def _index(self) -> int:
+        """Return the index of the answer for the calling ``interrupt()``. This is the replaced counter.
+
+        If no answer fits, return the index past the end of the list, which makes ``interrupt()`` raise
+        `GraphInterrupt`.
+        """
+        # LangGraph does not pass the question to the counter, so read it from the frame of ``interrupt(value)``.
         question, answers = digest_of(sys._getframe(1).f_locals["value"], as_shown=True), self._scratchpad.resume
         with self._lock:
-            found = self._take(question)
-            if found is None and (without_id := self._scratchpad.get_null_resume(True)) is not None:
-                answers.append(without_id)
-                found = self._take(question)
-            if found is None and self._discards and (unused := set(range(len(answers))) - self._used):
+            index = self._take(question)
+            # ``Command(resume=value)`` names no interrupt. LangGraph keeps that value apart, and True consumes it.
+            if index is None and (unaddressed_answer := self._scratchpad.get_null_resume(True)) is not None:
+                answers.append(unaddressed_answer)
+                index = self._take(question)
+            if index is None and self._discards and (unused := set(range(len(answers))) - self._used):
                 del answers[min(unused) :]
                 if not self.is_checked:
                     self._warn()
             self._send([(RESUME, answers)])
-            return len(answers) if found is None else found
+            return len(answers) if index is None else index
 
     def _take(self, question: str) -> int | None:
+        """Use up the first answer that fits the digest of a question, and return its index, or None if none fits.
+
+        An answer fits if it is unused, was given for this question or an unknown one, and belongs to no other tool
+        call.
+        """
+        # The asker is the running tool, or else the tool call whose middleware is running. It is empty for the node's
+        # own code.
         asker = caller() or (call.place if (call := model_call.get()) else "")
         for index in range(len(self._scratchpad.resume)):
             fits = index not in self._used and self._questions.get(index, question) == question
@@ -145,31 +193,37 @@ class Answers:
         return None
 
     def _send(self, writes: Sequence[tuple[str, Any]]) -> None:
-        """LangGraph would keep only the answers up to the one that was used last."""
-        self._options[SEND]([(RESUME, list(self._scratchpad.resume)) if one[0] == RESUME else one for one in writes])
+        """Pass the task's writes, as pairs of channel and value, on to LangGraph, always with all of its answers.
+
+        ``interrupt()`` writes only the answers up to the one that it returns, which would lose the later ones.
+        """
+        self._options[SEND](
+            [(RESUME, list(self._scratchpad.resume)) if write[0] == RESUME else write for write in writes]
+        )
 
 
 current_answers: ContextVar[Answers | None] = ContextVar("osprotocol_langchain_answers", default=None)
+"""The answers of the resumed task that is executing, or None if answers are not being matched."""
 
 
 class _Matching(Runnable[Any, Any]):
-    """A node that is no step. Callbacks and traces do not see this wrapper."""
+    """Wraps a node that is not a step, to match its answers. Callbacks and traces do not see the wrapper."""
 
     def __init__(self, node: Runnable[Any, Any]) -> None:
         self._node = node
 
     def invoke(self, input: Any, config: Any = None, **kwargs: Any) -> Any:
-        with Answers(config).matching() as own:
-            return self._node.invoke(input, own, **kwargs)
+        with Answers(config).matching() as matching_config:
+            return self._node.invoke(input, matching_config, **kwargs)
 
     async def ainvoke(self, input: Any, config: Any = None, **kwargs: Any) -> Any:
         discards = isinstance(config["configurable"].get(CONFIG_KEY_CHECKPOINTER), Thread)
-        with (answers := Answers(config, discards=discards)).matching() as own:
-            return await with_all_tools(self._node.ainvoke(input, own, **kwargs), answers.task)
+        with (answers := Answers(config, discards=discards)).matching() as matching_config:
+            return await with_all_tools(self._node.ainvoke(input, matching_config, **kwargs), answers.task)
 
 
 def matching_nodes(graph: Pregel) -> dict[str, Any]:
-    """The nodes for a copy of a graph that is resumed."""
+    """Return copies of a graph's nodes that match their answers, for a copy of the graph that is resumed."""
     return {
         name: node if isinstance(node.bound, _Matching) else node.copy({"bound": _Matching(node.bound)})
         for name, node in graph.nodes.items()
@@ -177,12 +231,12 @@ def matching_nodes(graph: Pregel) -> dict[str, Any]:
 
 
 def unmatched(node: Any) -> Any:
-    """A node as it was before `matching_nodes`."""
+    """Return a node's runnable without the wrapper that `matching_nodes` may have added."""
     return node._node if isinstance(node, _Matching) else node
 
 
 def _call_graph(_: str, method: Callable[..., Any], graph: Pregel, /, *args: Any, **options: Any) -> Any:
-    """Let a graph that a resumed task calls run as such a copy."""
+    """Call a method of a graph on a copy whose nodes match their answers. This is the callback for `intercepting`."""
     graph = copy.copy(graph)
     graph.nodes = matching_nodes(graph)
     return method(graph, *args, **options)

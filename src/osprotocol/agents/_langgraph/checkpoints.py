@@ -1,4 +1,13 @@
-"""`CheckpointLog`: calls of a LangGraph checkpointer as JSON, which can be made on any checkpointer later."""
+"""Records the calls of a LangGraph checkpointer as JSON, so that they can be repeated on any checkpointer.
+
+`Thread` in `threads.py` uses such logs to keep in the journal what a graph has read from the user's checkpointer, and
+what it will write there.
+
+In LangGraph, a graph's state consists of named *channels*, and a *checkpoint* is a snapshot of their values and
+versions. The *writes* of a checkpoint are the updates that tasks have made since. Each subgraph has its own
+*namespace*; that of the root graph is empty. A *delta channel* may have no value in a checkpoint, and is then rebuilt
+from an earlier value, its *seed*, and the writes after that.
+"""
 
 from __future__ import annotations
 
@@ -14,16 +23,20 @@ from langgraph.checkpoint.base import BaseCheckpointSaver, CheckpointTuple, empt
 from osprotocol._values.state.list_cache import ListCache
 
 _DIGEST = 20
+"""The number of hexadecimal digits in the digest of a value."""
 
 
 class CheckpointLog:
-    """Checkpoints and the writes of their tasks, in the serialization of a checkpointer.
+    """A sequence of checkpoints and writes, serialized with a checkpointer's serializer `serde`.
 
-    Each checkpoint has the whole conversation. So the items of lists are stored apart, each once, under their digests.
+    Each checkpoint contains the whole conversation. To save space, every value, and every item of a list, is stored
+    once under its digest. A *packed* value is such a digest, or a list of digests.
 
     Attributes:
-        entries: the calls, oldest first.
-        values: the serialized values that they name.
+        entries: one dict for each call of `put` or `put_writes`, oldest first. Only the latter have the key ``writes``.
+        values: the serializer's type name and the Base64 data of each value, by digest.
+        _packed: the version and the packed value that each channel last had, by namespace and channel.
+        _lists: for each channel that holds a list, a cache that avoids serializing its unchanged items again.
     """
 
     def __init__(self, serde: Any, entries: Sequence[Any] = (), values: dict[str, list[str]] | None = None) -> None:
@@ -33,72 +46,101 @@ class CheckpointLog:
         self._packed: dict[tuple[str, str], tuple[Any, Any]] = {}
         self._lists: dict[str, ListCache] = defaultdict(lambda: ListCache(self._store_each))
 
-    def dump(self, known: Collection[str] = ()) -> dict[str, Any]:
-        """The last arguments of the constructor, without the values that are stored elsewhere."""
-        return {"entries": self.entries, "values": {key: one for key, one in self.values.items() if key not in known}}
+    def dump(self, stored_digests: Collection[str] = ()) -> dict[str, Any]:
+        """Return the log as JSON data, whose keys are the constructor's arguments `entries` and `values`.
+
+        The values whose digests are in `stored_digests` are left out, because the journal already has them.
+        """
+        return {
+            "entries": self.entries,
+            "values": {
+                digest: serialized for digest, serialized in self.values.items() if digest not in stored_digests
+            },
+        }
 
     def last_id(self, namespace: str) -> str | None:
-        """The id of the newest checkpoint that it writes, or adds writes to."""
+        """Return the id of the newest checkpoint that the log mentions in a namespace, or None if there is none."""
+        # LangGraph's checkpoint ids sort by time.
         return max((entry["id"] for entry in self.entries if entry["namespace"] == namespace), default=None)
 
     def put(self, namespace: str, parent: str | None, checkpoint: Any, metadata: Any, changed: Collection[str]) -> None:
         """Add a checkpoint, in which some channels differ from those of its parent."""
         channels = {}
         for name, value in checkpoint["channel_values"].items():
-            version, last = checkpoint["channel_versions"].get(name), self._packed.get((namespace, name))
-            if name in changed or last is None or last[0] != version:
-                last = self._packed[namespace, name] = (version, self._pack_channel(name, value))
-            channels[name] = last[1]
-        rest = {"checkpoint": self._store({**checkpoint, "channel_values": {}}), "metadata": self._store(metadata)}
-        place = {"namespace": namespace, "id": checkpoint["id"], "parent": parent}
-        self.entries.append({**place, **rest, "channels": channels, "changed": list(changed)})
+            version, cached = checkpoint["channel_versions"].get(name), self._packed.get((namespace, name))
+            # Reuse the packed value while the channel's version is unchanged. The pair is (version, packed value).
+            if name in changed or cached is None or cached[0] != version:
+                cached = self._packed[namespace, name] = (version, self._pack_channel(name, value))
+            channels[name] = cached[1]
+        digests = {"checkpoint": self._store({**checkpoint, "channel_values": {}}), "metadata": self._store(metadata)}
+        location = {"namespace": namespace, "id": checkpoint["id"], "parent": parent}
+        self.entries.append({**location, **digests, "channels": channels, "changed": list(changed)})
 
     def put_writes(self, namespace: str, id: str, writes: Sequence[tuple[str, Any]], task: str, path: str) -> None:
-        """Add what a task has written after a checkpoint."""
+        """Add the writes, as pairs of channel and value, that a task has made after the checkpoint `id`.
+
+        `task` and `path` are LangGraph's ``task_id`` and ``task_path``.
+        """
         packed = [[channel, self._pack(value)] for channel, value in writes]
         self.entries.append({"namespace": namespace, "id": id, "task": task, "path": path, "writes": packed})
 
-    async def copy(self, saver: BaseCheckpointSaver, found: CheckpointTuple, deltas: Collection[str]) -> None:
-        """Add a checkpoint of a checkpointer, with all that a graph needs to continue from it.
+    async def copy(self, saver: BaseCheckpointSaver, saved: CheckpointTuple, deltas: Collection[str]) -> None:
+        """Add a checkpoint that was read from a checkpointer, with all that a graph needs to continue from it.
 
         Args:
-            saver: has the checkpoint.
-            found: the checkpoint.
-            deltas: channels whose value may have to be made from the writes before it. One parent gets all of these.
+            saver: the checkpointer.
+            saved: the checkpoint, with its metadata and pending writes.
+            deltas: the names of the delta channels.
         """
-        namespace, checkpoint = found.config["configurable"].get("checkpoint_ns", ""), found.checkpoint
-        parent = found.parent_config["configurable"]["checkpoint_id"] if found.parent_config else None
-        absent = sorted(name for name in deltas if name not in checkpoint["channel_values"])
-        if parent is not None and absent:
-            histories = await saver.aget_delta_channel_history(config=found.config, channels=absent)
+        namespace, checkpoint = saved.config["configurable"].get("checkpoint_ns", ""), saved.checkpoint
+        parent = saved.parent_config["configurable"]["checkpoint_id"] if saved.parent_config else None
+        absent_channels = sorted(name for name in deltas if name not in checkpoint["channel_values"])
+        # Instead of copying all ancestors, make up a single parent that has the seeds of the absent delta channels and
+        # all writes since.
+        if parent is not None and absent_channels:
+            histories = await saver.aget_delta_channel_history(config=saved.config, channels=absent_channels)
             seeds = {name: history["seed"] for name, history in histories.items() if "seed" in history}
             versions = {name: saver.get_next_version(None, None) for name in seeds}
-            before = {**empty_checkpoint(), "id": parent, "channel_values": seeds, "channel_versions": versions}
-            self.put(namespace, None, before, {"source": "loop", "step": found.metadata["step"] - 1}, seeds)
+            synthetic_parent = {
+                **empty_checkpoint(),
+                "id": parent,
+                "channel_values": seeds,
+                "channel_versions": versions,
+            }
+            self.put(namespace, None, synthetic_parent, {"source": "loop", "step": saved.metadata["step"] - 1}, seeds)
+            # LangGraph returns each write as (task id, channel, value).
             writes = [write[1:] for history in histories.values() for write in history["writes"]]
             self.put_writes(namespace, parent, writes, parent, "")
-        self.put(namespace, parent, checkpoint, found.metadata, checkpoint["channel_versions"])
-        for number, (task, group) in enumerate(groupby(found.pending_writes or (), lambda write: write[0])):
+        self.put(namespace, parent, checkpoint, saved.metadata, checkpoint["channel_versions"])
+        # Pending writes come without their task's path, by which checkpointers sort them. A padded number keeps their
+        # order.
+        for number, (task, group) in enumerate(groupby(saved.pending_writes or (), lambda write: write[0])):
             self.put_writes(namespace, checkpoint["id"], [write[1:] for write in group], task, f"{number:06}")
 
     async def apply(self, saver: BaseCheckpointSaver, configurable: dict[str, Any], start: int = 0) -> None:
-        """Make the calls from one of them on, for the thread that `configurable` names. They may be repeated."""
-        loaded: dict[str, Any] = {}
+        """Repeat the logged calls on `saver`, beginning with the entry at the index `start`.
+
+        `configurable` is the part of a LangGraph config that names the thread. Applying an entry twice is harmless.
+        """
+        value_by_digest: dict[str, Any] = {}
 
         def unpack(packed: str | list[str]) -> Any:
             if isinstance(packed, list):
                 return list(map(unpack, packed))
-            if packed not in loaded:
-                loaded[packed] = load(packed)
-            return loaded[packed]
+            if packed not in value_by_digest:
+                value_by_digest[packed] = load(packed)
+            return value_by_digest[packed]
 
         def load(key: str) -> Any:
             kind, data = self.values[key]
             return self.serde.loads_typed((kind, b64decode(data)))
 
         for entry in self.entries[start:]:
-            at = entry["id"] if "writes" in entry else entry["parent"]
-            config = {"configurable": {**configurable, "checkpoint_ns": entry["namespace"], "checkpoint_id": at}}
+            # The config names the checkpoint that writes belong to, or the parent of a new checkpoint.
+            checkpoint_id = entry["id"] if "writes" in entry else entry["parent"]
+            config = {
+                "configurable": {**configurable, "checkpoint_ns": entry["namespace"], "checkpoint_id": checkpoint_id}
+            }
             if "writes" in entry:
                 writes = [(channel, unpack(packed)) for channel, packed in entry["writes"]]
                 await saver.aput_writes(config, writes, entry["task"], entry["path"])
@@ -118,8 +160,9 @@ class CheckpointLog:
         return list(map(self._store, values))
 
     def _store(self, value: Any) -> str:
+        """Serialize a value, add it to `values` if it is new, and return its digest."""
         kind, data = self.serde.dumps_typed(value)
-        key = hashlib.sha256(kind.encode() + data).hexdigest()[:_DIGEST]
-        if key not in self.values:
-            self.values[key] = [kind, b64encode(data).decode()]
-        return key
+        digest = hashlib.sha256(kind.encode() + data).hexdigest()[:_DIGEST]
+        if digest not in self.values:
+            self.values[digest] = [kind, b64encode(data).decode()]
+        return digest
