@@ -1,4 +1,21 @@
-"""Keeps the record of each call that Claude makes, and continues a session from these records."""
+"""Keeps a record of each tool call that Claude makes, so that a new process does not repeat finished calls.
+
+One process of Claude Code (*Claude*) is one step, with many tool calls. Before and after each call, Claude waits for a
+hook, which commits the call's `CallRecord`. `session.py` first calls `Calls.recover` or `Calls.close_earlier_turn`.
+Then, for each call, `hooks.py` calls `find`, `give_key` and `commit`, and Claude calls the hooks `after_call` and
+`after_batch`.
+
+A call is *open* while the transcript has no result for it. A hook can *defer* a call, which ends the process; the next
+process *resumes* that call before it asks the model. A *turn* is one call of `run_claude`. The fields of a record are:
+
+- ``key``: the idempotency key, which the call has once the policy has let it pass.
+- ``answer``, ``hooks``: the outputs of our PreToolUse hook, and of the user's.
+- ``input``: the arguments of a deferred call, as Claude has normalized them.
+- ``result``, ``failed``, ``executed``: the result, whether it is an error, and whether the tool has run.
+- ``refused``: Claude has rejected the resumed call itself, without asking our hook.
+- ``repeated``: a later, identical call has taken over this record's fields.
+- ``directory``, ``mode``: the shell's directory and the permission mode (`modes.py`) at that time.
+"""
 
 from __future__ import annotations
 
@@ -19,21 +36,41 @@ STALE = (
     "This call belongs to an earlier turn, and its outcome is unknown here: it may have run, or have been rejected. "
     "Do not make it again unless the user asks for it."
 )
+"""The result that the model gets for an unfinished call of an earlier turn."""
 _RESULT_LOST = "This call has run, but its result was lost in a crash. Do not make it again."
+"""The placeholder for the result of a finished call, until the form that the model will get is known."""
 RESPONSE_S, _SUBAGENT_S, _FIRST_ENTRY_S = 600, 60, 10
-"""How long a call waits for its entry in the transcript. Claude may be receiving the rest of the response."""
+"""How long a hook waits for its call to appear in the transcript, while Claude may still be receiving the response.
+
+The limits are for the main agent, for a subagent, and for a step in which Claude has reported no entry at all.
+"""
 
 
 class Calls:
-    """The calls of one Claude process.
+    """The tool calls of one Claude process.
+
+    Args:
+        options: the user's options for the session.
+        transcript: the session's transcript.
+        changes: stores what tools have changed in the workflow's variables.
+        key: the idempotency key of the step.
+        shares_key: whether all calls get that key, because a release up to 0.3.0 began the step.
 
     Attributes:
-        resumed: the call that Claude makes before it asks its model.
-        refused: that call, if Claude has gone on without asking about it, as after an edit of a file that has changed.
-        queued: the other open calls. Claude resumes only one, so each gets a process of its own.
-        checked: those that Claude has asked about.
-        failure: why no tool can run. The hooks then stop Claude before it asks its model.
-        directory: of Claude's shell, relative to `root`.
+        resumed: the open call that Claude makes before it asks the model, if any.
+        refused: the resumed call, if Claude has continued without asking our hook about it. It does so, for example,
+            with an edit of a file that has changed since.
+        queued: the other open calls. Claude resumes only one, so each needs a process of its own.
+        checked: the calls that Claude has asked our hook about, in order.
+        failure: the error passed to `abort`, if any. The hooks then stop Claude before it asks the model.
+        root: the absolute path of the session's working directory.
+        directory: the current directory of Claude's shell, relative to `root`.
+        modes: tracks the permission mode.
+        _filters: how many PostToolUse hooks of the user might change a result. Settings files and plugins may define
+            hooks that we cannot see, and count as one.
+        _unanswered: the checked calls whose results have not yet appeared in Claude's messages.
+        _cut_off: interrupted calls that Claude cannot resume, such as those of a subagent. If the model makes an
+            identical call, that inherits the record, including the key.
     """
 
     def __init__(
@@ -42,7 +79,7 @@ class Calls:
         self._transcript, self._key, self._shares_key = transcript, key, shares_key
         has_settings = options.setting_sources != [] or options.settings or options.plugins
         hooks = (options.hooks or {}).get("PostToolUse", ())
-        self._filters = bool(has_settings) + sum(len(one.hooks) for one in hooks)
+        self._filters = bool(has_settings) + sum(len(matcher.hooks) for matcher in hooks)
         self._changes, self._first_entry_s = changes, _FIRST_ENTRY_S
         self._unanswered: list[TranscriptCall] = []
         self._cut_off: list[TranscriptCall] = []
@@ -55,7 +92,10 @@ class Calls:
         self.checked: list[TranscriptCall] = []
 
     def close_earlier_turn(self) -> None:
-        """Answer the call at which an earlier turn has stopped. Claude would make it."""
+        """Close the deferred calls of an earlier turn, which Claude would otherwise resume without an approval.
+
+        A call that the user's own hook has deferred is resumed, as it would be without this adapter.
+        """
         for call in self._open():
             if call.is_for_caller and "result" not in call.record.fields:
                 self.resumed = call
@@ -63,44 +103,57 @@ class Calls:
                 self._answer(call, STALE, is_ours=False)
 
     def write_results(self) -> None:
-        """Add the results that only the records have to the transcript."""
+        """Add results to the transcript for the open calls whose records have one."""
         for call in self._open():
             if "result" in call.record.fields:
                 self._answer(call)
 
     def recover(self) -> None:
-        """Find the open calls, and let Claude resume the first."""
+        """Prepare to continue a turn: make Claude resume the first open call, and queue the others.
+
+        This also finds the calls that were cut off, and restores the shell's directory.
+        """
         self.write_results()
         transcript = self._transcript
-        if left := self._open():
-            self.resumed, *self.queued = left
-            transcript.defer(left[0])
-        files = transcript.files if left and left[0].record.key else transcript.added  # begun in an earlier step
-        unended = {name for name, entries in files.items() if name and not _has_answered(entries)}
+        if open_calls := self._open():
+            self.resumed, *self.queued = open_calls
+            transcript.defer(open_calls[0])
+        # Find the subagents that have not finished. If the resumed call has a key, it has already begun, so its
+        # subagents may have written their files in an earlier step.
+        files = transcript.files if open_calls and open_calls[0].record.key else transcript.added
+        unfinished_files = {name for name, entries in files.items() if name and not _has_answered(entries)}
         for call in transcript.calls:
             fields = call.record.fields
-            if call not in left and _is_cut_off(call, unended):
+            if call not in open_calls and _is_cut_off(call, unfinished_files):
                 self._cut_off.append(call)
             if transcript.added and call not in self.queued:
                 self.directory = fields.get("directory", self.directory)
 
     def is_resuming(self, id: str | None) -> bool:
-        """Whether an id means the resumed call. Once that has ended, the model may give its id to another."""
+        """Return whether an id refers to the resumed call. Once that call has ended, the model may reuse its id."""
         call = self.resumed
         return call is not None and call.id == id and call.is_open and self.refused is None
 
     def end_resuming(self) -> None:
-        """Note that Claude is past the resumed call. If it was refused, no later call inherits its approval."""
+        """Note that Claude has moved past the resumed call, and mark it as `refused` if our hook never saw it.
+
+        This keeps a later call with the same id from inheriting its approval.
+        """
         if self.resumed is not None and self.resumed not in self.checked:
             self.refused = self.resumed
             self.refused.record.update(refused=True)
 
     def _open(self) -> list[TranscriptCall]:
-        return [one for one in self._transcript.calls if one.is_open and not one.file]
+        """Return the open calls of the main agent."""
+        return [call for call in self._transcript.calls if call.is_open and not call.file]
 
-    def _answer(self, call: TranscriptCall, otherwise: str = "", *, is_ours: bool = True) -> None:
+    def _answer(self, call: TranscriptCall, fallback: str = "", *, is_ours: bool = True) -> None:
+        """Write a call's recorded result to the transcript, or the error text `fallback` if it has none.
+
+        Any notice that our hook had for the model is added. See `Transcript.write` for `is_ours`.
+        """
         fields = call.record.fields
-        result = {"content": fields.get("result", otherwise)} | (
+        result = {"content": fields.get("result", fallback)} | (
             {"is_error": True} if fields.get("failed", True) else {}
         )
         content = [{"type": "tool_result", "tool_use_id": call.id, **result}]
@@ -108,121 +161,172 @@ class Calls:
             content.append({"type": "text", "text": notice})
         self._transcript.write(is_ours=is_ours, type="user", message={"role": "user", "content": content})
 
-    async def find(self, asked: Any) -> TranscriptCall:
-        """The call that a hook is asked about, once the transcript has the response that made it."""
-        transcript, id, agent = self._transcript, asked["tool_use_id"], asked.get("agent_id", "")
+    async def find(self, hook_input: Any) -> TranscriptCall:
+        """Return the call that a PreToolUse hook is asked about, and add it to `checked`.
 
-        limit_s = (_SUBAGENT_S if agent else RESPONSE_S) if transcript.added else self._first_entry_s
+        A call is identified by the model's response that contains it. The hook may fire before Claude has reported that
+        response, so this waits for the transcript. After a timeout, the call gets a random identity, which a retry
+        cannot recognize.
+        """
+        transcript, id, agent_id = self._transcript, hook_input["tool_use_id"], hook_input.get("agent_id", "")
+
+        timeout_s = (_SUBAGENT_S if agent_id else RESPONSE_S) if transcript.added else self._first_entry_s
         call = self.resumed if self.is_resuming(id) and not self.checked else None
         with suppress(TimeoutError):
-            async with asyncio.timeout(limit_s):
-                while (call := call or self._unchecked(id, agent)) is None and self.failure is None:
+            async with asyncio.timeout(timeout_s):
+                while (call := call or self._unchecked(id, agent_id)) is None and self.failure is None:
                     transcript.grown.clear()
                     await transcript.grown.wait()
         if self.failure is not None:
             raise self.failure
         if transcript.is_closed:
-            await asyncio.Event().wait()  # until the process is stopped
+            await asyncio.Event().wait()  # Never answer, so that the tool cannot run before the process is stopped.
         if call is None:
             warn("Claude reports no transcript for a call, so a retry may repeat it with another key", in_steps=True)
+            # Later calls do not wait for a transcript that has never reported anything.
             call, self._first_entry_s = (
-                TranscriptCall(agent, random_uuid(), 0, id, asked["tool_name"], asked["tool_input"]),
+                TranscriptCall(agent_id, random_uuid(), 0, id, hook_input["tool_name"], hook_input["tool_input"]),
                 0,
             )
         self.checked.append(call)
         self._unanswered.append(call)
         transcript.record()
-        same = (one for one in self._cut_off if (one.tool, one.arguments) == (call.tool, call.arguments))
-        if not call.record.fields and (earlier := next(same, None)) is not None:
+        # A new call that is identical to one that was cut off is taken for its repetition.
+        identical_calls = (
+            cut_off for cut_off in self._cut_off if (cut_off.tool, cut_off.arguments) == (call.tool, call.arguments)
+        )
+        if not call.record.fields and (earlier := next(identical_calls, None)) is not None:
             self._cut_off.remove(earlier)
             call.record.update(**earlier.record.fields)
             earlier.record.update(repeated=True)
         return call
 
-    def _unchecked(self, id: str, agent: str) -> TranscriptCall | None:
-        """The first open call with an id that Claude has neither asked about nor refused."""
+    def _unchecked(self, id: str, agent_id: str) -> TranscriptCall | None:
+        """Return the first open call with this id that is neither checked nor refused, or None.
+
+        `agent_id` names a subagent, and is empty for the main agent.
+        """
         taken = {(call.response, call.place) for call in (*self.checked, self.refused) if call is not None}
         for call in self._transcript.calls:
-            is_own = agent in call.file if agent else not call.file
-            if is_own and call.is_open and call.id == id and (call.response, call.place) not in taken:
+            is_of_agent = agent_id in call.file if agent_id else not call.file
+            if is_of_agent and call.is_open and call.id == id and (call.response, call.place) not in taken:
                 return call
         return None
 
     def give_key(self, call: TranscriptCall) -> None:
-        """Give a call its key. The first has that of its step, as in the releases up to 0.3.0."""
+        """Give a call an idempotency key, unless it has one.
+
+        The first call gets the step's key, as in the releases up to 0.3.0. Later calls get a suffix made from their
+        response and their index in it, unless all calls share the key.
+        """
         if call.record.key is None:
-            is_taken = any(one.record.key == self._key for one in (*self.checked, *self._transcript.calls))
+            is_taken = any(other.record.key == self._key for other in (*self.checked, *self._transcript.calls))
             call.record.keep_key(self._key + f":{call.response[:8]}{call.place}" * (is_taken and not self._shares_key))
 
-    def running(self, id: str | None, agent: str = "") -> TranscriptCall | None:
-        """The newest call with an id."""
-        return next((one for one in reversed(self.checked) if one.id == id and agent in one.file), None)
+    def running(self, id: str | None, agent_id: str = "") -> TranscriptCall | None:
+        """Return the newest checked call with this id, or None. A non-empty `agent_id` limits it to that subagent."""
+        return next((call for call in reversed(self.checked) if call.id == id and agent_id in call.file), None)
 
     def awaits_result_of(self, tool: str) -> bool:
-        """Whether a call of a tool has passed the policy, and has not ended."""
+        """Return whether a call of a tool has passed the policy and has no result yet."""
         records = (call.record for call in self._unanswered if call.tool == tool)
         return any(record.key and "result" not in record.fields for record in records)
 
     def abort(self, error: Exception) -> None:
-        """Fail the session from an in-process server. Its calls stay open for a retry."""
+        """Fail the session with an error from an in-process MCP server.
+
+        The transcript accepts no more entries, so the unfinished calls stay open for a retry.
+        """
         self.failure = error
         self._transcript.is_closed = True
+        # Wake the hooks that are waiting in `find`.
         self._transcript.grown.set()
 
-    async def commit(self, call: TranscriptCall, asked: Any, **fields: Any) -> None:
-        """Store fields, with the directory and the mode that a hook reports. Claude waits for that hook."""
-        if not (call.file or any(one.is_waiting for one in self.checked if one is not call)):  # that one may change it
-            self.directory = fields["directory"] = os.path.relpath(asked["cwd"], self.root)  # noqa: ASYNC240 - no I/O
-        await self._changes.store()
-        await asyncio.wrap_future(call.record.commit(**fields, **self.modes.note(asked)))
+    async def commit(self, call: TranscriptCall, hook_input: Any, **fields: Any) -> None:
+        """Add fields to a call's record, and wait until they are durable. Claude waits for the calling hook.
 
-    async def after_call(self, asked: Any, id: str | None, context: Any, hook: Any = None) -> Any:
-        """Commit a call, after a `hook` of the user's. Its result counts only if no other hook can change it."""
-        if self.failure is not None and "error" in asked:
+        The directory and the permission mode in `hook_input` are stored too, and so are the changes to the workflow's
+        variables.
+        """
+        # Follow only the main agent's directory, and not while another call waits for an approval: that call must be
+        # resumed where it was made.
+        if not (call.file or any(other.is_waiting for other in self.checked if other is not call)):
+            self.directory = fields["directory"] = os.path.relpath(hook_input["cwd"], self.root)  # noqa: ASYNC240 - no I/O
+        await self._changes.store()
+        await asyncio.wrap_future(call.record.commit(**fields, **self.modes.note(hook_input)))
+
+    async def after_call(self, hook_input: Any, id: str | None, context: Any, hook: Any = None) -> Any:
+        """Commit a finished call. This is the hook for PostToolUse and PostToolUseFailure.
+
+        With `hook`, this wraps a PostToolUse hook of the user's, and returns that hook's output. The tool's result is
+        stored only if it is certainly what the model will get, because a hook may still redact it. Otherwise the record
+        gets a placeholder, which `after_batch` or `note` replaces.
+        """
+        # After `abort`, do not store the error, so that a retry makes the call again.
+        if self.failure is not None and "error" in hook_input:
             return {}
-        answer = {} if hook is None else await hook(asked, id, context)
-        if (call := self.running(id, asked.get("agent_id", ""))) is not None and not asked.get("is_interrupt"):
+        answer = {} if hook is None else await hook(hook_input, id, context)
+        if (call := self.running(id, hook_input.get("agent_id", ""))) is not None and not hook_input.get(
+            "is_interrupt"
+        ):
             output = answer.get("hookSpecificOutput", {})
-            result = output.get("updatedToolOutput", output.get("updatedMCPToolOutput", asked.get("tool_response")))
+            result = output.get(
+                "updatedToolOutput", output.get("updatedMCPToolOutput", hook_input.get("tool_response"))
+            )
+            # The result is final if there is no filter, or if the only filter is `hook` and has not blocked it.
             is_final = self._filters == (hook is not None) and "decision" not in answer
+            # Only for MCP tools does a hook see the result in the form that the model gets.
             if not (is_final and call.tool.startswith("mcp__") and isinstance(result, list | str)):
                 result = call.record.fields.get("result", _RESULT_LOST)
-            await self.commit(call, asked, result=asked.get("error", result), failed="error" in asked, executed=True)
+            await self.commit(
+                call, hook_input, result=hook_input.get("error", result), failed="error" in hook_input, executed=True
+            )
         return answer
 
-    async def after_batch(self, asked: Any, id: str | None, context: Any) -> Any:
-        """Commit the results as the model receives them, before it does."""
+    async def after_batch(self, hook_input: Any, id: str | None, context: Any) -> Any:
+        """Commit the results of a response's calls just before the model gets them. This is the PostToolBatch hook.
+
+        After `abort`, it stops Claude instead.
+        """
         if self.failure is not None:
             return {"continue_": False}
-        for one in {one["tool_use_id"]: one for one in asked["tool_calls"]}.values():
-            call = self.running(one["tool_use_id"], asked.get("agent_id", ""))
-            if call and "tool_response" in one and not call.is_put_off(call.id, one["tool_response"]):
-                await self.commit(call, asked, result=one["tool_response"])
+        # If the model has used an id twice, keep the last result, because `running` returns the last call.
+        for reported in {reported["tool_use_id"]: reported for reported in hook_input["tool_calls"]}.values():
+            call = self.running(reported["tool_use_id"], hook_input.get("agent_id", ""))
+            if call and "tool_response" in reported and not call.is_put_off(call.id, reported["tool_response"]):
+                await self.commit(call, hook_input, result=reported["tool_response"])
         return {}
 
     def puts_off(self, message: Message) -> bool:
-        """Whether a message only tells the model to repeat a call that will be resumed instead."""
-        results = [one for one in getattr(message, "content", ()) if isinstance(one, ToolResultBlock)]
-        return any(call.is_put_off(one.tool_use_id, one.content) for one in results for call in self._unanswered)
+        """Return whether a message is Claude's placeholder result for a held call; see `TranscriptCall.is_put_off`."""
+        results = [block for block in getattr(message, "content", ()) if isinstance(block, ToolResultBlock)]
+        return any(call.is_put_off(block.tool_use_id, block.content) for block in results for call in self._unanswered)
 
     async def note(self, message: Message) -> None:
-        """Store the results in a message. A resumed call is in no batch, and a batch may take long to end."""
+        """Store the tool results in a message from Claude.
+
+        `after_batch` does not suffice: a resumed call is in no batch, and a batch may take long to end.
+        """
         for block in getattr(message, "content", ()):
             if isinstance(block, ToolResultBlock):
-                for call in [one for one in self._unanswered if one.id == block.tool_use_id][:1]:
+                for call in [candidate for candidate in self._unanswered if candidate.id == block.tool_use_id][:1]:
                     self._unanswered.remove(call)
                     await self._changes.store()
                     call.record.commit(result=block.content or "", failed=bool(block.is_error))
 
 
-def _is_cut_off(call: TranscriptCall, unended_files: set[str]) -> bool:
-    """Whether a call has begun, and an equal one would be its repetition."""
+def _is_cut_off(call: TranscriptCall, unfinished_files: set[str]) -> bool:
+    """Return whether a call has begun, and either has no result or belongs to a subagent that has not finished.
+
+    A call that was refused, or has already been repeated, does not count.
+    """
     fields = call.record.fields
     if "key" not in fields or fields.get("repeated") or fields.get("refused"):
         return False
-    return call.file in unended_files or "result" not in fields
+    return call.file in unfinished_files or "result" not in fields
 
 
 def _has_answered(entries: list[Any]) -> bool:
-    said = [one for one in entries if one["type"] in ("user", "assistant")][-1:]
-    return any(one["type"] == "assistant" and not blocks_of(one, "tool_use") for one in said)
+    """Return whether a subagent's entries end in a final answer, which is a response without tool calls."""
+    last_message = [entry for entry in entries if entry["type"] in ("user", "assistant")][-1:]
+    return any(entry["type"] == "assistant" and not blocks_of(entry, "tool_use") for entry in last_message)

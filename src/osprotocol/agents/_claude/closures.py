@@ -1,4 +1,10 @@
-"""The variables of a workflow that its callbacks close over, for frameworks that pass tools no `context` or `deps`."""
+"""Finds the workflow's variables that the user's callbacks can change, so that a replay can restore them.
+
+The Claude Agent SDK passes no `context` or `deps` object to tools and hooks, so users keep state in closures. A
+replayed step does not call those callbacks, and their changes would be lost. `run_claude` therefore passes
+`ClosedOver.shared` to `as_step`, which records changes to these objects and repeats them on replay. It runs the step's
+body through `watch`, and the whole step inside `restored`.
+"""
 
 from __future__ import annotations
 
@@ -11,14 +17,18 @@ from osprotocol.agents._hosted import this_run
 
 T = TypeVar("T")
 _HOLDERS = ("claude_agent_sdk", "mcp")
-"""Libraries whose objects hold the callbacks of users."""
+"""The packages whose objects are searched for the user's callbacks."""
 
 
 class ClosedOver:
-    """The data of this run that the functions in some objects can change. What exists outside the run is left out.
+    """The variables of this run that the callbacks in `holders` can change. Data from outside the run is left out.
+
+    `as_step` sees only changes in place, and not an assignment to a ``nonlocal`` variable. The values of such variables
+    are therefore mirrored in a dict, which is shared under the name ``nonlocal``.
 
     Attributes:
-        shared: for `as_step`; None if there is no such data.
+        shared: the objects by name, for the argument of `as_step`; None if there are none.
+        _values: the dict that mirrors the ``nonlocal`` variables.
     """
 
     def __init__(self, *holders: object) -> None:
@@ -29,14 +39,13 @@ class ClosedOver:
         self.shared = self._found.objects | ({"nonlocal": self._values} if self._values else {}) or None
 
     def has_found(self, callback: object) -> bool:
-        """Whether the search has come to a function."""
+        """Return whether the search has reached a callback."""
         return id(callback) in self._found.seen
 
     async def watch(self, body: Callable[[], Awaitable[T]]) -> T:
-        """Run the body of a step, so that `shared` shows also the variables that it gives another value."""
-        if (
-            self.shared and self._found.has_installed_callback
-        ):  # release 0.2.0 ignored the callbacks of installed packages
+        """Run the body of a step, and then copy the ``nonlocal`` variables into `shared`, to be recorded."""
+        # Old releases only: 0.2.0 ignored the callbacks of installed packages, so keep its workers from the run.
+        if self.shared and self._found.has_installed_callback:
             self._run.require_format(STABLE_REPLAY)
         try:
             return await body()
@@ -45,7 +54,7 @@ class ClosedOver:
 
     @contextmanager
     def restored(self) -> Iterator[None]:
-        """Around a step: a variable gets the value that its replay has put into `shared`."""
+        """At the end of the block, assign the values that a replay has put into `shared` to the real variables."""
         self.read()
         before = dict(self._values)
         try:
@@ -56,5 +65,5 @@ class ClosedOver:
                     cell.cell_contents = self._values[name]
 
     def read(self) -> None:
-        """Put the current values of the variables into `shared`."""
+        """Copy the current values of the ``nonlocal`` variables into `shared`."""
         self._values.update({name: cell.cell_contents for name, cell in self._found.cells.items()})

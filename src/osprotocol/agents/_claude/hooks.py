@@ -1,4 +1,13 @@
-"""The hooks with which Claude asks whether it may make a call."""
+"""Applies the tool policy to Claude's calls, through the hooks of the Claude Agent SDK.
+
+Before each tool call, Claude Code (*Claude*) runs the PreToolUse hooks. Ours, `Hooks._check`, answers ``allow``,
+``deny`` or ``defer``, or gives no decision, which leaves the call to Claude's own permission rules. ``defer`` ends the
+process, so that `run_claude` can ask people. The next process *resumes* the call and runs the hooks for it again, and
+ours then gives the people's decision.
+
+`session.py` creates one `Hooks` per process. The records of the calls, and the hooks that run after a call, are in
+`calls.py`. The SDK calls a hook with its input, the id of the tool call, and a context.
+"""
 
 from __future__ import annotations
 
@@ -15,18 +24,28 @@ from osprotocol.agents._decisions import Outcome, edit_notice
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, names, rule_for
 
 _OUTPUT_TOOL = "StructuredOutput"
-"""How Claude hands over the result for `output_format`. It has no effect, so only a rule that names it counts."""
+"""The tool by which Claude returns the result for `output_format`. It has no effect, so only a rule that names it
+applies."""
 _MODES_THAT_PROMPT = ("default", "acceptEdits")
+"""The permission modes in which Claude asks a person about a call that its own rules do not allow."""
 
 
 class Hooks:
-    """The hooks of one Claude process.
+    """The hooks of one Claude process. `session.py` sets and reads the public attributes.
+
+    The *slot* of a user's PreToolUse hook is its location in the options: ``1.0`` is the first hook of the second
+    matcher.
 
     Attributes:
-        decision: what people said about the resumed call.
-        earlier_answers: what the user's hooks said about it, by their place in the options.
-        denial: the reason for which no call is allowed now.
-        failure: ends the session.
+        decision: the decision about the resumed call, if one was made between the steps.
+        earlier_answers: what the user's hooks have returned for the resumed call in earlier processes, by slot.
+        denial: if set, all calls except the resumed one are denied with this reason.
+        failure: an error that `session.py` raises when the process has ended.
+        is_prompted: whether Claude has begun to work on this turn. Until then, any call but the resumed one is left
+            over from an earlier turn.
+        _answers_by_id: the outputs of the user's hooks, by call id and slot, that ran before `_check` had found the
+            call's record.
+        _asked: the slots of the user's hooks that Claude has called in this process.
     """
 
     def __init__(self, options: ClaudeAgentOptions, policy: Policy | None, calls: Calls) -> None:
@@ -40,100 +59,130 @@ class Hooks:
         self.is_prompted = False
 
     def matchers(self) -> Any:
-        """The user's hooks and ours."""
+        """Return the value for `ClaudeAgentOptions.hooks`: the user's hooks, with wrappers, and then ours."""
         hooks: dict[Any, list[HookMatcher]] = dict(self._given.hooks or {})
         hooks["PreToolUse"] = [
-            replace(matcher, hooks=[partial(self._once, f"{at}.{n}", hook) for n, hook in enumerate(matcher.hooks)])
-            for at, matcher in enumerate(hooks.get("PreToolUse", ()))
+            replace(
+                matcher,
+                hooks=[
+                    partial(self._once, f"{matcher_index}.{hook_index}", hook)
+                    for hook_index, hook in enumerate(matcher.hooks)
+                ],
+            )
+            for matcher_index, matcher in enumerate(hooks.get("PreToolUse", ()))
         ]
         hooks["PostToolUse"] = [
             replace(matcher, hooks=[partial(self._calls.after_call, hook=hook) for hook in matcher.hooks])
             for matcher in hooks.get("PostToolUse", ())
         ]
-        # Also without a policy: if this process dies, Claude cannot ask the hook any more, and calls no tool.
-        ours = {"PreToolUse": self._check, "UserPromptSubmit": self._prompted, "PostToolBatch": self._calls.after_batch}
+        # Our hooks are needed even without a policy. If the worker dies, Claude cannot reach them, and so calls no more
+        # tools.
+        our_hooks = {
+            "PreToolUse": self._check,
+            "UserPromptSubmit": self._prompted,
+            "PostToolBatch": self._calls.after_batch,
+        }
         for event, hook in (
-            ours | dict.fromkeys(("PostToolUse", "PostToolUseFailure"), self._calls.after_call)
+            our_hooks | dict.fromkeys(("PostToolUse", "PostToolUseFailure"), self._calls.after_call)
         ).items():
             hooks[event] = [*hooks.get(event, ()), HookMatcher(hooks=[hook], timeout=2 * RESPONSE_S)]
         return hooks
 
-    async def _prompted(self, asked: Any, id: str | None, context: Any) -> Any:
-        """Claude prompts itself after a resumed call. Its model must wait for the results of the others."""
+    async def _prompted(self, hook_input: Any, id: str | None, context: Any) -> Any:
+        """Handle UserPromptSubmit, which also fires when Claude prompts itself after a resumed call.
+
+        The prompt is blocked if the model must first get the results of queued calls, or if the session has failed.
+        Otherwise, any `refusal_notice` is added to it, once.
+        """
         self.is_prompted = True
-        is_past_refusal = self._calls.refused is not None
+        was_already_refused = self._calls.refused is not None
         self._calls.end_resuming()
         if self._calls.queued or self._calls.failure:
             return {"decision": "block", "reason": "Another call comes first."}
-        if is_past_refusal or not (notice := self.refusal_notice()):
+        if was_already_refused or not (notice := self.refusal_notice()):
             return {}
         return {"hookSpecificOutput": {"hookEventName": "UserPromptSubmit", "additionalContext": notice}}
 
     def refusal_notice(self) -> str:
-        """What people have said against a call that Claude has refused. Its own error tells the model to try again."""
+        """Return a text for the model with the decision about a call that Claude has refused, or an empty string.
+
+        Claude may reject a resumed call before our hook sees it. Its error tells the model to try again, so the model
+        must also learn that people have rejected or edited the call.
+        """
         call, decision = self._calls.refused, self.decision
         if call is None or decision is None or not decision.notice:
             return ""
         return f"About your failed call of {call.tool} ({call.id}): {decision.notice.strip()}"
 
-    async def _once(self, place: str, hook: HookCallback, asked: Any, id: str | None, context: Any) -> Any:
-        """Claude asks a hook of the user's again when it resumes a call. The hook hears only of changed arguments."""
-        call, is_first = self._calls.resumed, place not in self._asked
-        self._asked.add(place)
-        if call is not None and is_first and self._calls.is_resuming(id) and call.tool == asked["tool_name"]:
-            if self.decision is not None and self.decision.arguments != asked["tool_input"]:
-                asked, place = {**asked, "tool_input": self.decision.arguments}, f"{place} edited"
-            if place in self.earlier_answers:
-                return self.earlier_answers[place]
-        answer = await hook(asked, id, context)
-        # Waiting for the record would count toward the hook's timeout.
-        if (call := self._calls.running(id, asked.get("agent_id", ""))) is None or "result" in call.record.fields:
-            self._answers_by_id.setdefault(id, {})[place] = answer
+    async def _once(self, slot: str, hook: HookCallback, hook_input: Any, id: str | None, context: Any) -> Any:
+        """Run a PreToolUse hook of the user's, and store its output, so that it runs only once per call.
+
+        Claude runs the hooks again when it resumes a call, and then gets the stored output. If people have edited the
+        arguments, the hook runs once more, with the new arguments.
+        """
+        call, is_first = self._calls.resumed, slot not in self._asked
+        self._asked.add(slot)
+        if call is not None and is_first and self._calls.is_resuming(id) and call.tool == hook_input["tool_name"]:
+            if self.decision is not None and self.decision.arguments != hook_input["tool_input"]:
+                hook_input, slot = {**hook_input, "tool_input": self.decision.arguments}, f"{slot} edited"
+            if slot in self.earlier_answers:
+                return self.earlier_answers[slot]
+        answer = await hook(hook_input, id, context)
+        # If `_check` has not found this call yet, leave the output for it to store. Waiting for the record here would
+        # count toward the timeout of the user's hook.
+        if (call := self._calls.running(id, hook_input.get("agent_id", ""))) is None or "result" in call.record.fields:
+            self._answers_by_id.setdefault(id, {})[slot] = answer
         else:
-            await self._calls.commit(call, asked, hooks=call.record.fields.get("hooks", {}) | {place: answer})
+            await self._calls.commit(call, hook_input, hooks=call.record.fields.get("hooks", {}) | {slot: answer})
         return answer
 
-    async def _check(self, asked: Any, id: str | None, context: Any) -> Any:
-        """Claude asks whether it may call a tool. Without an answer, its own rules decide."""
+    async def _check(self, hook_input: Any, id: str | None, context: Any) -> Any:
+        """Decide whether Claude may make a call, and commit that before answering. This is our PreToolUse hook."""
         if not (self.is_prompted or self._calls.resumed):
             return _answer("deny", permissionDecisionReason=STALE)
         try:
-            call = await self._calls.find(asked)
-            answer = self._verdict(call, asked)
-            kind = answer.get("hookSpecificOutput", {}).get("permissionDecision")
-            if kind not in ("deny", "defer"):
+            call = await self._calls.find(hook_input)
+            answer = self._verdict(call, hook_input)
+            permission = answer.get("hookSpecificOutput", {}).get("permissionDecision")
+            if permission not in ("deny", "defer"):
                 self._calls.give_key(call)
             hooks = call.record.fields.get("hooks", {}) | self._answers_by_id.pop(id, {})
-            shown = {"input": asked["tool_input"]} if kind == "defer" else {}  # Claude normalizes what the model gave
-            await self._calls.commit(call, asked, answer=answer, hooks=hooks, **shown)
-        except Exception as error:  # noqa: BLE001 - Claude would go on without the policy
-            if error is not self._calls.failure:  # `after_batch` has yet to stop Claude
+            # People are asked about the arguments as Claude has normalized them, which may differ from the model's.
+            input_field = {"input": hook_input["tool_input"]} if permission == "defer" else {}
+            await self._calls.commit(call, hook_input, answer=answer, hooks=hooks, **input_field)
+        except Exception as error:  # noqa: BLE001 - if a hook raises, Claude continues without the policy
+            if error is not self._calls.failure:  # `Calls.after_batch` stops Claude for that failure.
                 self.failure = error
             return _answer("deny", permissionDecisionReason="The policy failed.") | {"continue_": False}
         return answer
 
-    def _verdict(self, call: TranscriptCall, asked: Any) -> dict[str, Any]:
-        tool, fields = asked["tool_name"], call.record.fields
-        waiting = [one for one in self.unasked() if one is not call]
-        if any(one.id == call.id for one in waiting):
+    def _verdict(self, call: TranscriptCall, hook_input: Any) -> dict[str, Any]:
+        """Return the hook's output for a call. An empty dict leaves the decision to Claude's own rules."""
+        tool, fields = hook_input["tool_name"], call.record.fields
+        other_waiting = [other for other in self.unasked() if other is not call]
+        if any(other.id == call.id for other in other_waiting):
             raise RuntimeError(f"Claude cannot wait for the approval of call {call.id}, because {tool} has that id too")
-        if "result" in fields:  # a subagent has begun again
+        if "result" in fields:  # A restarted subagent is repeating a call that has finished.
             return _answer("deny", permissionDecisionReason=f"This call was made before. Result: {fields['result']}")
         if call is self._calls.resumed and self.decision is not None:
-            return self._decided_answer(asked, self.decision)
+            return self._decided_answer(hook_input, self.decision)
         if self.denial is not None and call is not self._calls.resumed:
             return _answer("deny", permissionDecisionReason=self.denial)
+        # A call that was let through before an interruption keeps its answer, even if the policy has changed.
         if "key" in fields and "answer" in fields and not call.is_for_caller:
             return dict(fields["answer"])
         if self._policy is None or (tool == _OUTPUT_TOOL and (callable(self._policy) or tool not in self._policy)):
             return {}
-        match rule_for(self._policy, tool, asked["tool_input"]):
-            case Allow() if waiting and tool == "Bash" and not call.file:  # commands share a working directory
+        match rule_for(self._policy, tool, hook_input["tool_input"]):
+            # Commands share a working directory, so a command must not overtake a call that waits for an approval.
+            case Allow() if other_waiting and tool == "Bash" and not call.file:
                 return _answer("defer")
             case Allow():
-                return _answer("allow") if names(self._policy, tool, asked["tool_input"]) else {}
+                # ``allow`` skips Claude's own permission check, so only a rule that names the tool gives it.
+                return _answer("allow") if names(self._policy, tool, hook_input["tool_input"]) else {}
             case Deny(reason):
                 return _answer("deny", permissionDecisionReason=reason)
+            # Only the calls of subagents have a `file`.
             case Ask() if call.file:
                 reason = (
                     "This tool needs an approval, for which a subagent cannot ask. Leave the call to the main agent."
@@ -143,23 +192,32 @@ class Hooks:
                 return _answer("defer")
 
     def unasked(self) -> list[TranscriptCall]:
-        """The deferred calls about which Claude has told its model nothing."""
-        return [one for one in self._calls.checked if one.is_waiting]
+        """Return the calls that our hook has deferred, and for which the model has no result yet."""
+        return [call for call in self._calls.checked if call.is_waiting]
 
-    def _decided_answer(self, asked: Any, decision: Outcome) -> dict[str, Any]:
+    def _decided_answer(self, hook_input: Any, decision: Outcome) -> dict[str, Any]:
+        """Return the hook's output for the resumed call, given the decision about it."""
         if not decision.allowed:
             return _answer("deny", permissionDecisionReason=decision.notice)
-        changed: dict[str, Any] = {}
-        if decision.arguments != asked["tool_input"]:
+        edits: dict[str, Any] = {}
+        if decision.arguments != hook_input["tool_input"]:
             notice = edit_notice(decision.by, decision.arguments)
-            changed = {"updatedInput": decision.arguments, "additionalContext": notice}
-        # The approval stands in for Claude's question to a person, but not for a mode or a function that decides.
-        has_judge = self._given.can_use_tool is not None or self._given.permission_prompt_tool_name is not None
-        would_prompt = decision.was_asked and not has_judge and asked.get("permission_mode") in _MODES_THAT_PROMPT
-        if would_prompt or names(self._policy or {}, asked["tool_name"], asked["tool_input"]):
-            return _answer("allow", **changed)
-        return {"hookSpecificOutput": {"hookEventName": "PreToolUse", **changed}}
+            edits = {"updatedInput": decision.arguments, "additionalContext": notice}
+        # The approval replaces Claude's own prompt to a person. It does not override a permission mode or a handler of
+        # the user's that decides, unless the policy names the tool.
+        has_permission_handler = (
+            self._given.can_use_tool is not None or self._given.permission_prompt_tool_name is not None
+        )
+        would_prompt = (
+            decision.was_asked
+            and not has_permission_handler
+            and hook_input.get("permission_mode") in _MODES_THAT_PROMPT
+        )
+        if would_prompt or names(self._policy or {}, hook_input["tool_name"], hook_input["tool_input"]):
+            return _answer("allow", **edits)
+        return {"hookSpecificOutput": {"hookEventName": "PreToolUse", **edits}}
 
 
-def _answer(decision: str, **more: Any) -> dict[str, Any]:
-    return {"hookSpecificOutput": {"hookEventName": "PreToolUse", "permissionDecision": decision, **more}}
+def _answer(decision: str, **extra_fields: Any) -> dict[str, Any]:
+    """Return the output of a PreToolUse hook for the decision ``allow``, ``deny`` or ``defer``."""
+    return {"hookSpecificOutput": {"hookEventName": "PreToolUse", "permissionDecision": decision, **extra_fields}}

@@ -1,4 +1,10 @@
-"""The permission mode of a session. Claude keeps it only in its process, so each call's record has it too."""
+"""Carries Claude's permission mode over from one process to the next.
+
+The mode, such as ``plan`` or ``acceptEdits``, can change during a turn, which is one call of `run_claude`. Claude keeps
+it only in memory, so the process after an approval or a crash would start in the configured mode again. Every hook's
+input has the current mode, and `calls.py` stores it in the call's record through `Modes.note`. Before it starts a
+process, `session.py` calls `recover` and then `restore`.
+"""
 
 from __future__ import annotations
 
@@ -18,13 +24,15 @@ _BYPASS_FLAG = "dangerously-skip-permissions"
 
 @dataclass(frozen=True)
 class _Mode:
-    """What a hook has reported.
+    """The permission mode at the time of one hook. It is stored by its field names.
 
     Attributes:
-        configured: by the options; None if they leave it to Claude's settings.
-        initial: the mode in which that made the turn begin.
-        after_plan: the mode to which an accepted plan returns; None if the turn has had no other.
-        number: counts the reports, since calls that wait end after later ones.
+        configured: the mode in the user's options; None if they leave it to Claude's settings.
+        initial: the first mode that a hook has reported in this turn.
+        current: the mode that this hook has reported.
+        after_plan: the mode to return to when a plan is accepted; None if the turn has only been in plan mode.
+        number: a sequence number. The order of the calls does not show which report is the newest, because a call that
+            waits ends after later calls.
     """
 
     configured: str | None
@@ -35,7 +43,7 @@ class _Mode:
 
 
 class Modes:
-    """Follows the mode of the main agent through one process, and starts it where the last one has ended."""
+    """Tracks the main agent's permission mode in one process, beginning where the previous process ended."""
 
     def __init__(self, options: ClaudeAgentOptions) -> None:
         self._given = options
@@ -45,7 +53,10 @@ class Modes:
         self._number = 0
 
     def recover(self, calls: list[TranscriptCall], *, continues_turn: bool) -> None:
-        """Take the mode to which this turn has switched, unless the options have named another since."""
+        """Load the newest mode from the calls' records, if the turn continues and has switched its mode.
+
+        If a deploy has changed the mode in the options since, the options win, with a warning.
+        """
         stored = [_Mode(**call.record.fields["mode"]) for call in calls if "mode" in call.record.fields]
         if not stored:
             return
@@ -60,10 +71,10 @@ class Modes:
             reason = f"permission_mode has changed from {last.configured!r} to {self._configured!r}"
             warn(f"Claude leaves the mode {last.current!r}, because {reason}", in_steps=True)
 
-    def note(self, asked: Any) -> dict[str, Any]:
-        """Follow the input of a hook, and return the fields for its call's record."""
-        current = asked.get("permission_mode")
-        if current is None or asked.get("agent_id"):  # a subagent may have a mode of its own
+    def note(self, hook_input: Any) -> dict[str, Any]:
+        """Take the mode from a hook's input, and return the fields to store in the call's record, if any."""
+        current = hook_input.get("permission_mode")
+        if current is None or hook_input.get("agent_id"):  # a subagent may have a mode of its own
             return {}
         last = self._mode or _Mode(self._configured, current, current)
         after_plan = last.after_plan if current == _PLAN else current
@@ -72,18 +83,21 @@ class Modes:
         return {"mode": asdict(self._mode)}
 
     def restore(self, options: ClaudeAgentOptions) -> ClaudeAgentOptions:
-        """Return options that start Claude in the recovered mode."""
+        """Return options that start Claude in the recovered mode, or the same options if there is none."""
         if self._mode is None:
             return options
         flags = {name: value for name, value in options.extra_args.items() if name not in (_MODE_FLAG, _BYPASS_FLAG)}
-        if self._configured == _BYPASS:  # or Claude could not return to it
+        if self._configured == _BYPASS:  # Without this flag, Claude could not switch back to that mode.
             flags[f"allow-{_BYPASS_FLAG}"] = None
         if self._mode.current == _PLAN and options.can_use_tool is not None:
             options = replace(options, can_use_tool=self._can_use_tool)
         return replace(options, permission_mode=self._mode.current, extra_args=flags)
 
     async def _can_use_tool(self, tool: str, arguments: Any, context: Any) -> Any:
-        """Name the mode that follows an accepted plan. A process that starts in plan mode would take ``default``."""
+        """Call the user's `can_use_tool`. If it accepts a plan and sets no mode, add a switch to the earlier mode.
+
+        A process that starts in plan mode does not know the earlier mode, and would switch to ``default``.
+        """
         answer = await self._given.can_use_tool(tool, arguments, context)
         is_accepted = tool == "ExitPlanMode" and isinstance(answer, PermissionResultAllow)
         if not is_accepted or self._mode is None:
@@ -91,5 +105,5 @@ class Modes:
         updates = answer.updated_permissions or []
         if any(update.type == "setMode" for update in updates):
             return answer
-        back = PermissionUpdate("setMode", mode=self._mode.after_plan, destination="session")
-        return replace(answer, updated_permissions=[*updates, back])
+        switch_back = PermissionUpdate("setMode", mode=self._mode.after_plan, destination="session")
+        return replace(answer, updated_permissions=[*updates, switch_back])

@@ -1,4 +1,9 @@
-"""Sends a session's conversation to the stream of its run."""
+"""Streams the text and the tool calls of a Claude session as the parts of its step.
+
+Tokens are sent as they arrive, but only as a *draft*, which can be withdrawn. Claude may drop a response to retry it or
+to fall back to another model, and then never reports the finished block. Withdrawing such a draft keeps the stream
+equal to the conversation.
+"""
 
 from __future__ import annotations
 
@@ -11,11 +16,15 @@ from osprotocol.agents._claude.transcript import TranscriptCall, blocks_of
 from osprotocol.agents._streaming import EVENTS, Stream, as_part, call_part, result_part
 
 _NO_MODEL = "<synthetic>"
-"""The model of the messages that Claude writes itself, such as errors."""
+"""The model name in the messages that Claude writes itself, such as errors."""
 
 
 class Sender:
-    """Tokens are a draft until Claude reports their block. It reports none that it drops for a retry or a fallback."""
+    """Streams for one Claude process. `session.py` calls `repeat` first, `note` for each message, and `settle` last.
+
+    Attributes:
+        _draft: the tokens of the unfinished block. The list object also identifies these parts to the step.
+    """
 
     def __init__(self, step: AgentStep, stream: Stream) -> None:
         self._step, self._stream = step, stream
@@ -23,8 +32,11 @@ class Sender:
         self._tool_by_id: dict[str, str] = {}
 
     def repeat(self, entries: list[Any], calls: list[TranscriptCall]) -> None:
-        """Send what the conversation keeps of the step's earlier tries, whose parts readers have discarded."""
-        self._tool_by_id = {one.id: one.tool for one in calls}
+        """Send again the transcript entries from the step's earlier tries, whose parts readers have discarded.
+
+        `calls` supplies the tool names for results, which have only the id of their call.
+        """
+        self._tool_by_id = {call.id: call.tool for call in calls}
         for entry in entries if self._stream else ():
             for block in blocks_of(entry, "text", "tool_use", "tool_result"):
                 if block["type"] == "tool_use":
@@ -35,7 +47,7 @@ class Sender:
                     self.settle(block["text"])
 
     def note(self, message: Message) -> None:
-        """Send what a message adds."""
+        """Send what a message from Claude adds. Text is sent only for the main agent, and not for subagents."""
         is_main = self._stream and getattr(message, "parent_tool_use_id", None) is None
         if is_main and isinstance(message, StreamEvent):
             if (delta := message.event.get("delta", {})).get("type") == "text_delta":
@@ -49,15 +61,22 @@ class Sender:
             self._send_tool(block)
 
     def settle(self, text: str = "") -> None:
-        """End the draft with the text that the conversation has."""
+        """End the draft, given the final text of its block. An empty text means that the block was dropped.
+
+        If the text begins with the draft, only the rest is sent. Otherwise, the draft is withdrawn and the whole text
+        is sent.
+        """
         draft, self._draft = self._draft, []
         if not text.startswith(sent := "".join(draft)):
             self._step.withdraw(draft)
         if rest := text.removeprefix(sent):
+            # The new object makes the part a draft that is never withdrawn; see `_send_tool`.
             self._step.send_part(as_part(rest), object())
 
     def _send_tool(self, block: object) -> None:
-        # As a draft, a part is kept, to be sent again when another one is withdrawn.
+        """Send a block if it is a tool call or a result, and the user has asked for events."""
+        # These parts are never withdrawn. They are sent as drafts because the step keeps only drafts, to send them
+        # again after it has withdrawn another one.
         if self._stream == EVENTS and isinstance(block, ToolUseBlock):
             self._tool_by_id[block.id] = block.name
             self._step.send_part(call_part(block.id, block.name, block.input), block)

@@ -1,4 +1,14 @@
-"""A session of Claude between two decisions of people: one process, and one step."""
+"""Runs one process of Claude Code (*Claude*) as the body of a step.
+
+A `Turn` is one call of `run_claude` (`agents/claude.py`), which executes `Turn.next_part` as a step until the turn is
+over. Each step returns a `Part`. If a tool call needs an approval, our hook *defers* it, which ends the process and the
+step. `run_claude` asks people, and the next step's process *resumes* that call. After a crash, the step's next try
+continues from what was stored while it ran.
+
+`_Session` connects the other modules: `transcript.py` stores the conversation, `calls.py` the tool calls, and
+`hooks.py` applies the policy. Claude resumes only one call per process, so any other unfinished calls are *queued* for
+further steps.
+"""
 
 from __future__ import annotations
 
@@ -43,27 +53,29 @@ from osprotocol.context import current_step
 from osprotocol.errors import InvalidOptionError
 
 _RESULT = frozenset(one.name for one in fields(ResultMessage))
+"""The fields of `ResultMessage` in the installed SDK. A stored result may come from a version with other fields."""
 CONTINUE = "Continue from where you left off."
-"""Our own prompt. Journals and the files of sessions have it, so it may not change."""
+"""The prompt with which we make Claude continue. Journals and session files contain it, so it must never change."""
 
 
 @dataclass
 class Part:
-    """What a step gives.
+    """The result of one step, which says how the turn continues. It is stored by its field names.
 
     Attributes:
-        result: the last message.
-        entries: what the files of the session have more since the step before.
-        turns: the answers of the model that count for `max_turns`; None if nobody counted them.
-        usd: what it cost; None in the records of releases.
-        hook_answers: what the user's hooks said about the deferred call, by their place in the options.
-        is_for_people: whether it was the policy that deferred the call.
-        has_failed: the session failed after a call. The next step raises the error, so that a retry
-            continues from here and keeps what the call has changed.
-        call: the response and the place of the deferred call.
-        directory: of Claude's shell, relative to `cwd`; None in the records of releases.
-        owes_prompt: Claude has not come to the prompt, because it first finishes a turn that the user had deferred.
-        has_more: the next step resumes another call that an interruption has left open.
+        result: Claude's last message.
+        entries: the entries that the step has added to the transcript.
+        turns: the number of model responses that count toward `max_turns`; None if they were not counted.
+        usd: the cost of the step; None in the records of old releases.
+        hook_answers: what the user's hooks have returned for the deferred call, by their location in the options.
+        is_for_people: whether the policy has deferred the call. False if the user's own hook has.
+        has_failed: whether the session failed after a tool call had begun. This step succeeds and the next one raises
+            the error, so that a retry continues from here and keeps what the call has changed.
+        call: the `response` and the index of the deferred `TranscriptCall`, which identify its record.
+        directory: the directory of Claude's shell, relative to the option `cwd`; None in the records of old releases.
+        owes_prompt: whether the next step must still send the prompt. Claude has not reached it, because it is first
+            finishing a call that the user's hook had deferred in an earlier turn.
+        has_more: whether the next step must resume another call that an interruption has left open.
     """
 
     result: ResultMessage
@@ -80,28 +92,31 @@ class Part:
 
 
 class Parts(StepCodec[Part]):
-    """Stores a `Part`."""
+    """Converts a `Part` to and from JSON."""
 
     def dump(self, value: Part) -> Any:
         return asdict(value)
 
     def load(self, data: Any) -> Part:
-        if not isinstance(data, dict):  # somebody answered what the interrupted session should have given
+        if not isinstance(data, dict):  # A person has supplied the result of an interrupted step.
             return Part(ResultMessage("success", 0, 0, False, 0, "", result=str(data)))
-        result = {name: one for name, one in data["result"].items() if name in _RESULT}
-        if result["deferred_tool_use"] is not None:
-            result["deferred_tool_use"] = DeferredToolUse(**result["deferred_tool_use"])
-        return Part(**data | {"result": ResultMessage(**result)})
+        result_fields = {name: value for name, value in data["result"].items() if name in _RESULT}
+        if result_fields["deferred_tool_use"] is not None:
+            result_fields["deferred_tool_use"] = DeferredToolUse(**result_fields["deferred_tool_use"])
+        return Part(**data | {"result": ResultMessage(**result_fields)})
 
 
 @dataclass
 class Turn:
-    """One call of `run_claude`.
+    """The arguments and the progress of one call of `run_claude`.
 
     Attributes:
-        earlier: the parts of the run's turns before it.
-        decision: about the call at which the last part has stopped.
-        failure: what the last part has left for the next step to raise.
+        variables: the workflow's variables that the user's callbacks can change.
+        earlier: the parts of the run's earlier turns.
+        past: the parts of this turn so far. `run_claude` appends to it.
+        decision: the decision about the call that the last part has deferred. `run_claude` sets it.
+        failure: the error that the last part has left for the next step to raise. It is not stored, so a retry of the
+            run continues the session.
     """
 
     prompt: str
@@ -116,10 +131,11 @@ class Turn:
     failure: Exception | None = None
 
     async def next_part(self) -> Part:
-        """The body of a step."""
+        """Run one Claude process, and return its part. This is the body of a step."""
         step = agent_step()
-        name = [step.idempotency_key.removeprefix(key_prefix()), self.prompt]
-        record = CallRecord.in_step(name, None, "session", None)
+        step_identity = [step.idempotency_key.removeprefix(key_prefix()), self.prompt]
+        # The first try of the step writes this record, so any fields in it show that this is a later try.
+        record = CallRecord.in_step(step_identity, None, "session", None)
         is_repeated = bool(record.fields)
         if not is_repeated:
             follows_failure = self.past and self.past[-1].has_failed
@@ -128,19 +144,39 @@ class Turn:
             raise self.failure
         if record.fields["shares_key"]:
             warn("An earlier release began this step of Claude, so its calls share one idempotency key", in_steps=True)
-        changes = Changes(self.variables, name)
+        changes = Changes(self.variables, step_identity)
         async with changes.kept():
-            return await _Session(self, step, name, changes, record.fields["shares_key"]).run(is_repeated)
+            return await _Session(self, step, step_identity, changes, record.fields["shares_key"]).run(is_repeated)
 
 
 def _is_users_prompt(entry: Any) -> bool:
+    """Return whether a transcript entry is a prompt other than our own `CONTINUE`."""
     return is_prompt(entry) and entry["message"]["content"] != CONTINUE
 
 
 class _Session:
-    def __init__(self, turn: Turn, step: AgentStep, name: object, changes: Changes, shares_key: bool) -> None:
+    """One try of a step, with its Claude process. Call `run` once.
+
+    Args:
+        turn: the turn that the step belongs to.
+        step: the running step.
+        step_identity: JSON data that identifies the step in all of its tries.
+        changes: stores what tools change in the workflow's variables.
+        shares_key: whether all calls get the step's idempotency key, because a release up to 0.3.0 began the step.
+
+    Attributes:
+        _results: the result messages of this process. There is one for each prompt or resumed call that Claude has
+            worked on.
+        _is_new: whether the turn begins a new session, instead of continuing a conversation.
+        _continues: whether an earlier step or try has begun this turn.
+        _has_prompt: whether the user's prompt has yet to be sent.
+        _is_last_turn: whether `max_turns` is used up, so that this process may only finish the resumed call.
+        _is_before_request: whether the previous process was interrupted when it was the model's turn to respond.
+    """
+
+    def __init__(self, turn: Turn, step: AgentStep, step_identity: object, changes: Changes, shares_key: bool) -> None:
         self._turn, self._given, self._past = turn, turn.options, turn.past
-        self._transcript = Transcript(turn.options, name)
+        self._transcript = Transcript(turn.options, step_identity)
         self._calls = Calls(turn.options, self._transcript, changes, step.idempotency_key, shares_key=shares_key)
         self._hooks, self._sender = Hooks(turn.options, turn.policy, self._calls), Sender(step, turn.stream)
         self._results: list[ResultMessage] = []
@@ -151,9 +187,15 @@ class _Session:
         self._is_last_turn = self._is_before_request = False
         self._servers = Servers(turn.options, self._calls)
         step_key = step.idempotency_key
+        # An in-process tool sees the idempotency key of its own call; see `servers.py`.
         step.use_keys(lambda: call_key.get() or step_key)
 
     async def run(self, is_repeated: bool) -> Part:
+        """Prepare the session, run the process, and return its part. `is_repeated` says that this is a later try.
+
+        An error is raised at once only if no tool call has begun. Otherwise it is left for the next step; see
+        `Part.has_failed`.
+        """
         transcript, part = self._transcript, None
         await self._open(is_repeated)
         self._calls.modes.recover(transcript.calls, continues_turn=self._continues)
@@ -161,117 +203,158 @@ class _Session:
         try:
             part = await self._run()
         except Exception as error:
-            if not any(one.record.key for one in self._calls.checked):
+            if not any(call.record.key for call in self._calls.checked):
                 raise
             self._turn.failure = error
-            none = ResultMessage("error_during_execution", 0, 0, True, 0, transcript.session)
-            part = replace(self._part([none, *self._results][-1]), has_failed=True)
+            # The positional arguments are the subtype, two durations, `is_error`, `num_turns` and the session's id.
+            fallback_result = ResultMessage("error_during_execution", 0, 0, True, 0, transcript.session)
+            part = replace(self._part([fallback_result, *self._results][-1]), has_failed=True)
         finally:
+            # Claude's own file is out of date if Claude has worked on a copy, or if we have written a deferral.
             if transcript.added and (transcript.is_copy or (part is not None and part.result.deferred_tool_use)):
                 self._calls.write_results()
-                await transcript.save(may_replace=part is not None)  # else, another worker may have the session
+                # Without a part, this try may have lost the run, and another worker may be using the session.
+                await transcript.save(may_replace=part is not None)
         return part
 
     async def _open(self, is_repeated: bool) -> None:
-        transcript, calls, given = self._transcript, self._calls, self._given
-        session = transcript.session or (self._past[-1].result.session_id if self._past else given.resume or "")
-        if not session and given.continue_conversation:
+        """Load the transcript, decide which call Claude resumes, and take over the output of earlier tries."""
+        transcript, calls, options = self._transcript, self._calls, self._given
+        session = transcript.session or (self._past[-1].result.session_id if self._past else options.resume or "")
+        if not session and options.continue_conversation:
             session = await transcript.newest_session()
-        turns = [one.entries for one in self._turn.earlier if one.result.session_id == session]
-        await transcript.open(session, turns, [one.entries for one in self._past])
+        earlier_entries = [part.entries for part in self._turn.earlier if part.result.session_id == session]
+        await transcript.open(session, earlier_entries, [part.entries for part in self._past])
         if self._continues:
             self._recover()
-            transcript.is_copy |= is_repeated or bool(transcript.added)  # the last try's process may still be writing
-            transcript.is_copy &= not given.enable_file_checkpointing
+            # Use a copy after an earlier try, whose process may still be writing to the local file.
+            transcript.is_copy |= is_repeated or bool(transcript.added)
+            # Claude's file checkpoints do not work with a temporary copy of the session.
+            transcript.is_copy &= not options.enable_file_checkpointing
         else:
             calls.close_earlier_turn()
-        if session and not (transcript.is_copy and given.session_store is None):
+        if session and not (transcript.is_copy and options.session_store is None):
             await transcript.save(may_replace=self._continues)
-        kept = transcript.added.get("", [])
-        if given.fork_session and not self._past:  # its file begins with the earlier turns
-            prompts = [at for at, one in enumerate(kept) if _is_users_prompt(one)]
-            kept = kept[max(prompts, default=0) :]
-        self._sender.repeat(kept, transcript.calls)
-        self._turns.recover(kept)
+        recovered_entries = transcript.added.get("", [])
+        if options.fork_session and not self._past:  # A fork's file also has the earlier turns, so skip those.
+            prompt_indexes = [index for index, entry in enumerate(recovered_entries) if _is_users_prompt(entry)]
+            recovered_entries = recovered_entries[max(prompt_indexes, default=0) :]
+        self._sender.repeat(recovered_entries, transcript.calls)
+        self._turns.recover(recovered_entries)
 
     def _recover(self) -> None:
-        calls, hooks, last = self._calls, self._hooks, self._past[-1] if self._past else None
-        if last is not None:
-            places = [one["cwd"] for one in last.entries.get("", self._transcript.files[""]) if "cwd" in one] or ["."]
-            calls.directory = last.directory or os.path.relpath(places[-1], places[0])
+        """Restore the state of a turn that continues: the directory, the resumed call, and the decision about it."""
+        calls, hooks, last_part = self._calls, self._hooks, self._past[-1] if self._past else None
+        if last_part is not None:
+            # Old releases only: a part without `directory` gets it from the ``cwd`` of its first and last entries.
+            directories = [
+                entry["cwd"] for entry in last_part.entries.get("", self._transcript.files[""]) if "cwd" in entry
+            ] or ["."]
+            calls.directory = last_part.directory or os.path.relpath(directories[-1], directories[0])
         calls.recover()
-        said = [one["type"] for one in self._transcript.files[""] if one["type"] in ("user", "assistant")]
-        self._is_before_request = hooks.is_prompted = calls.resumed is None and said[-1:] == ["user"]
+        message_types = [
+            entry["type"] for entry in self._transcript.files[""] if entry["type"] in ("user", "assistant")
+        ]
+        self._is_before_request = hooks.is_prompted = calls.resumed is None and message_types[-1:] == ["user"]
         if (call := calls.resumed) is not None:
-            is_new = any(one.get("uuid") == call.response for one in self._transcript.added.get("", ()))
-            if last and (held := last.result.deferred_tool_use) and held.id == call.id and not is_new:
-                hooks.decision, hooks.earlier_answers = self._turn.decision, last.hook_answers
+            # The model may reuse an id. A call from this step is not the one that people have decided about.
+            is_from_this_step = any(entry.get("uuid") == call.response for entry in self._transcript.added.get("", ()))
+            if (
+                last_part
+                and (deferred := last_part.result.deferred_tool_use)
+                and deferred.id == call.id
+                and not is_from_this_step
+            ):
+                hooks.decision, hooks.earlier_answers = self._turn.decision, last_part.hook_answers
             hooks.earlier_answers = hooks.earlier_answers | call.record.fields.get("hooks", {})
 
     def _warn_of_new_sessions(self) -> None:
-        """Each process connects to the external servers again."""
+        """Warn about each external MCP server that was used before, because this process connects to it anew."""
         parts = [part.entries for part in (*self._turn.earlier, *self._past)]
         for server in self._servers.external_names(self._transcript.executed_calls(parts)):
             warn_of_new_session(server)
 
     def _options(self) -> ClaudeAgentOptions:
-        given = self._given
-        changes: dict[str, Any] = {"session_store": self._transcript, "session_store_flush": "eager"}
-        if self._turn.stream or (self._turn.policy is not None and given.max_turns):
-            changes["include_partial_messages"] = True
-        if isinstance(given.mcp_servers, dict):
-            changes["mcp_servers"] = self._servers.with_keys()
-        if given.enable_file_checkpointing and given.session_store is None:  # our store then leaves the files in place
-            env = given.env | {"CLAUDE_CODE_ENABLE_SDK_FILE_CHECKPOINTING": "true"}
-            changes |= {"enable_file_checkpointing": False, "env": env}
-        changes |= {"resume": self._transcript.session or None, "continue_conversation": False}
+        """Return the options for the process: the user's, with our hooks, our store, and what is needed to resume."""
+        options = self._given
+        overrides: dict[str, Any] = {"session_store": self._transcript, "session_store_flush": "eager"}
+        # Stream events are needed to send tokens, and to count the turns across processes.
+        if self._turn.stream or (self._turn.policy is not None and options.max_turns):
+            overrides["include_partial_messages"] = True
+        if isinstance(options.mcp_servers, dict):
+            overrides["mcp_servers"] = self._servers.with_keys()
+        # The SDK rejects this option together with a session store. Ours leaves Claude's files in place, so turn the
+        # feature on through the environment.
+        if options.enable_file_checkpointing and options.session_store is None:
+            env = options.env | {"CLAUDE_CODE_ENABLE_SDK_FILE_CHECKPOINTING": "true"}
+            overrides |= {"enable_file_checkpointing": False, "env": env}
+        overrides |= {"resume": self._transcript.session or None, "continue_conversation": False}
         if self._is_before_request:
-            changes["env"] = changes.get("env", given.env) | {"CLAUDE_CODE_RESUME_INTERRUPTED_TURN": "1"}
+            overrides["env"] = overrides.get("env", options.env) | {"CLAUDE_CODE_RESUME_INTERRUPTED_TURN": "1"}
         if self._continues:
-            changes |= dict.fromkeys(("session_id", "resume_session_at", "resume_drops_turn"))
-            changes |= {"fork_session": False} | self._limits_left() | self._directory()
-        return self._calls.modes.restore(replace(given, hooks=self._hooks.matchers(), **changes))
+            # These options apply only to the start of the turn, so reset them to None.
+            overrides |= dict.fromkeys(("session_id", "resume_session_at", "resume_drops_turn"))
+            overrides |= {"fork_session": False} | self._limits_left() | self._directory()
+        return self._calls.modes.restore(replace(options, hooks=self._hooks.matchers(), **overrides))
 
     def _directory(self) -> dict[str, Any]:
-        """The options that start Claude where its shell was, in the same project."""
-        given, root, call, decision = self._given, Path(self._calls.root), self._calls.resumed, self._hooks.decision
+        """Return the options that start Claude in the directory where its shell was, but in the same project.
+
+        Raises:
+            FileNotFoundError: the directory is gone, and the resumed call would run in the wrong place.
+        """
+        options, root, call, decision = self._given, Path(self._calls.root), self._calls.resumed, self._hooks.decision
         if (cwd := (root / self._calls.directory).resolve()) == root:
             return {}
         if not cwd.is_dir():
             if call is None or call.tool.startswith("mcp__") or (decision and not decision.allowed):
-                return {}  # Claude tells its model of the change
+                return {}  # No call depends on the directory, and Claude informs the model of the change.
             raise FileNotFoundError(f"Claude called {call.tool} in {cwd}, which is gone. Restore it, and retry the run")
-        if not isinstance(given.mcp_servers, dict) or any("command" in one for one in given.mcp_servers.values()):
+        if not isinstance(options.mcp_servers, dict) or any(
+            "command" in server for server in options.mcp_servers.values()
+        ):
             warn(f"Claude starts its MCP servers again in {cwd}, so their paths must be absolute", in_steps=True)
-        is_file = given.settings and not given.settings.lstrip().startswith("{")
+        # `settings` is a path or JSON text. All relative paths must still refer to the original directory.
+        is_file = options.settings and not options.settings.lstrip().startswith("{")
         return {
             "cwd": cwd,
-            "add_dirs": [root, *(root / one for one in given.add_dirs)],
-            "settings": str(root / str(given.settings)) if is_file else given.settings,
-            "plugins": [{**one, "path": str(root / one["path"])} for one in given.plugins],
-            "extra_args": {"project-config-root": str(root)} | given.extra_args,
+            "add_dirs": [root, *(root / directory for directory in options.add_dirs)],
+            "settings": str(root / str(options.settings)) if is_file else options.settings,
+            "plugins": [{**plugin, "path": str(root / plugin["path"])} for plugin in options.plugins],
+            "extra_args": {"project-config-root": str(root)} | options.extra_args,
         }
 
     def _limits_left(self) -> dict[str, Any]:
-        """Claude counts turns and dollars from the start of its process."""
-        left: dict[str, Any] = {}
+        """Return options with the remainder of `max_turns` and `max_budget_usd`, which Claude counts per process.
+
+        If no turns are left, this also sets `_is_last_turn`, and makes the hooks deny new calls.
+        """
+        remaining: dict[str, Any] = {}
         if self._given.max_turns:
             turns = sum(part.result.num_turns if part.turns is None else part.turns for part in self._past)
             turns += self._turns.count
-            if turns >= self._given.max_turns and not self._calls.queued:  # Claude asks its model once more anyway
+            # Claude asks the model once more after the resumed call, whatever the limit is.
+            if turns >= self._given.max_turns and not self._calls.queued:
                 self._is_last_turn, self._hooks.denial = True, "No turns are left."
-            left["max_turns"] = max(self._given.max_turns - turns, 1)
+            remaining["max_turns"] = max(self._given.max_turns - turns, 1)
         if self._given.max_budget_usd is not None:
-            known = [part.usd for part in self._past if part.usd is not None]
-            spent = sum(known) if len(known) == len(self._past) else self._past[-1].result.total_cost_usd or 0
-            left["max_budget_usd"] = max(self._given.max_budget_usd - spent, 1e-9)  # it must be positive
-        return left
+            recorded_costs = [part.usd for part in self._past if part.usd is not None]
+            # Old releases only: if a part has no cost, use Claude's running total.
+            spent = (
+                sum(recorded_costs)
+                if len(recorded_costs) == len(self._past)
+                else self._past[-1].result.total_cost_usd or 0
+            )
+            remaining["max_budget_usd"] = max(
+                self._given.max_budget_usd - spent, 1e-9
+            )  # Claude requires a positive budget.
+        return remaining
 
     async def _run(self) -> Part:
-        """Run Claude's process, and return a part that tells the next step how to continue."""
-        earlier = [part.result for part in self._past]
-        await self._run_process(earlier)
-        result = self._final_result(earlier)
+        """Run the process, check how it has ended, and return the part that says how the turn continues."""
+        earlier_results = [part.result for part in self._past]
+        await self._run_process(earlier_results)
+        result = self._final_result(earlier_results)
         part = self._part(result)
         call = self._held(result)
         self._check_approvals(call)
@@ -284,49 +367,59 @@ class _Session:
             raise RuntimeError(f"Claude did not resume its call of {self._calls.resumed.tool}")
         return replace(part, has_more=True, owes_prompt=self._has_prompt)
 
-    async def _run_process(self, earlier: list[ResultMessage]) -> None:
-        """Follow the process to its end, and count what it has spent even if it fails."""
+    async def _run_process(self, earlier_results: list[ResultMessage]) -> None:
+        """Run the process to its end, and charge its cost to the run even if it fails.
+
+        `earlier_results` are the results of the turn's earlier steps.
+        """
         results = self._results
         try:
             await self._follow()
         except ProcessError as error:
-            # After an interrupted turn, the SDK does not make it a `ResultError`.
+            # If a continued turn ends in an error result, report that result with the numbers of the whole turn. The
+            # SDK raises a plain `ProcessError` for it after an interruption, and a `ResultError` otherwise.
             is_explained = self._continues and results and results[-1].is_error
             if not is_explained:
                 raise
             if not self._is_last_turn:
-                known = error if isinstance(error, ResultError) else None
-                raise session_error(added_up([*earlier, results[-1]]), self._given, known) from None
+                result_error = error if isinstance(error, ResultError) else None
+                raise session_error(added_up([*earlier_results, results[-1]]), self._given, result_error) from None
         finally:
             self._sender.settle()
-            self._usd, tokens = spent_in(results[-1], earlier, is_new=self._is_new) if results else (0, 0)
+            self._usd, tokens = spent_in(results[-1], earlier_results, is_new=self._is_new) if results else (0, 0)
             current_step().spend(usd=self._usd, tokens=tokens)
-        has_response = results and results[-1].duration_api_ms > (earlier[-1].duration_api_ms if earlier else 0)
+        # `duration_api_ms` is a running total, so it grows only if this process has asked the model.
+        has_response = results and results[-1].duration_api_ms > (
+            earlier_results[-1].duration_api_ms if earlier_results else 0
+        )
         if has_response and not tokens:
             warn_of_missing_usage(self._given.model)
 
-    def _final_result(self, earlier: list[ResultMessage]) -> ResultMessage:
-        """Return the result of the process, or raise the reason why it has none that counts."""
+    def _final_result(self, earlier_results: list[ResultMessage]) -> ResultMessage:
+        """Return the last result of the process. Raise an error if a hook has failed or no turns were left."""
         if (failure := self._hooks.failure or self._calls.failure) is not None:
             raise failure
         if not self._results:
             raise RuntimeError("the session ended without a result")
         if self._is_last_turn:
-            raise session_error(added_up([*earlier, out_of_turns(self._results[-1])]), self._given)
+            raise session_error(added_up([*earlier_results, out_of_turns(self._results[-1])]), self._given)
         return self._results[-1]
 
     def _check_approvals(self, stopped_for: TranscriptCall | None) -> None:
-        """Check that Claude has stopped for a call that needs people."""
+        """Raise an error if our hook has deferred a call, but Claude has not stopped for any.
+
+        `stopped_for` is the result of `_held`. This also warns about deferred calls that Claude has rejected itself.
+        """
         for call in self._calls.checked:
             is_refused = call.is_held and not (call.is_waiting or call.record.fields["hooks"])
             if is_refused:
                 warn(f"Claude has refused a call of {call.tool} itself, so nobody was asked about it", in_steps=True)
-        unasked = self._hooks.unasked()
-        if unasked and stopped_for is None:
-            raise RuntimeError(f"Claude did not stop for the approval of {unasked[0].tool}, so the call has not run")
+        waiting = self._hooks.unasked()
+        if waiting and stopped_for is None:
+            raise RuntimeError(f"Claude did not stop for the approval of {waiting[0].tool}, so the call has not run")
 
     def _check_decided_call(self) -> None:
-        """Check that Claude has resumed the call that people decided, if only to refuse it."""
+        """Raise an error if Claude has neither resumed nor rejected the call that people have decided about."""
         call, decision = self._calls.resumed, self._hooks.decision
         if call is None or decision is None or call in self._calls.checked:
             return
@@ -334,17 +427,21 @@ class _Session:
             raise RuntimeError("Claude did not resume the call that people have decided, so it has not run")
         if decision.allowed and decision.was_asked:
             warn(f"Claude has refused an approved call of {call.tool} itself, and told its model why", in_steps=True)
-        if self._calls.queued and (notice := self._hooks.refusal_notice()):  # there was no prompt to add it to
+        # The notice is normally added to the next prompt, but that is blocked while calls are queued.
+        if self._calls.queued and (notice := self._hooks.refusal_notice()):
             self._transcript.write(type="user", isMeta=True, message={"role": "user", "content": notice})
 
-    def _defer(self, part: Part, held: DeferredToolUse, call: TranscriptCall | None) -> Part:
-        """Leave the session so that it can resume at a deferred call. Without a `call`, the user's hook deferred it."""
+    def _defer(self, part: Part, deferred: DeferredToolUse, call: TranscriptCall | None) -> Part:
+        """Prepare the transcript for resuming a deferred call, and return the completed part.
+
+        `deferred` is the call as Claude reports it. `call` is None if the user's own hook has deferred it.
+        """
         has_files = not self._is_new or self._transcript.added or self._given.enable_file_checkpointing
         if not has_files:
             advice = "its files are not in the folder of this process; set CLAUDE_CONFIG_DIR instead of HOME"
             raise InvalidOptionError("ClaudeAgentOptions.env", f"the session cannot be continued, because {advice}")
         if call is None:
-            self._transcript.write(type=FOR_CALLER, id=held.id)
+            self._transcript.write(type=FOR_CALLER, id=deferred.id)
             return replace(part, is_for_people=False)
         self._transcript.defer(call)
         return replace(
@@ -358,57 +455,82 @@ class _Session:
         return Part(result, self._transcript.added, self._turns.count, self._usd, directory=self._calls.directory)
 
     def _held(self, result: ResultMessage) -> TranscriptCall | None:
-        """The first of the calls for which Claude has stopped, if the policy has deferred it."""
-        held, unasked = result.deferred_tool_use, self._hooks.unasked()
-        if held and any(one.id == held.id for one in unasked):
-            return next(one for one in (*self._transcript.calls, *unasked) if one in unasked)
-        return next((one for one in self._calls.queued[:1] if one.is_waiting and (not held or held.id == one.id)), None)
+        """Return the waiting call to ask people about next, or None if the policy has deferred none.
+
+        If Claude has stopped for a call that our hook deferred, this is the first waiting call in the model's order.
+        Otherwise it is the first queued call, if that is waiting.
+        """
+        deferred, waiting = result.deferred_tool_use, self._hooks.unasked()
+        if deferred and any(call.id == deferred.id for call in waiting):
+            return next(call for call in (*self._transcript.calls, *waiting) if call in waiting)
+        return next(
+            (call for call in self._calls.queued[:1] if call.is_waiting and (not deferred or deferred.id == call.id)),
+            None,
+        )
 
     def _owes_prompt(self) -> bool:
+        """Return whether Claude has stopped while finishing the resumed call's turn, before it reached the prompt."""
         return self._has_prompt and self._calls.resumed is not None and len(self._results) == 1
 
     async def _follow(self) -> None:
-        """Read the messages. Only a cancel makes `query` stop its process before it returns."""
-        hooks, transcript, tasks = self._hooks, self._transcript, set[str]()
+        """Start the process, and handle its messages until it ends or must be stopped."""
+        hooks, transcript, background_tasks = self._hooks, self._transcript, set[str]()
         is_in_turn = self._calls.resumed or self._is_before_request
-        is_due = self._has_prompt and not self._calls.queued
-        prompt = self._turn.prompt if is_due else _nothing() if is_in_turn else CONTINUE
+        sends_prompt = self._has_prompt and not self._calls.queued
+        # In the middle of a turn, Claude continues by itself. Otherwise it needs a prompt, the user's or ours.
+        prompt = self._turn.prompt if sends_prompt else _nothing() if is_in_turn else CONTINUE
+        # Only a cancellation makes `query` stop its process before it returns. Rescheduling this timeout causes one.
         stop = asyncio.timeout(None)
         try:
             async with stop:
                 async for message in query(prompt=prompt, options=self._options()):
                     kind, data = (message.subtype, message.data) if isinstance(message, SystemMessage) else ("", {})
                     if kind in ("task_started", "task_notification"):
-                        (tasks.add if kind == "task_started" else tasks.discard)(data["task_id"])
+                        (background_tasks.add if kind == "task_started" else background_tasks.discard)(data["task_id"])
+                    # Claude sends ``init`` whenever it begins a turn.
                     hooks.is_prompted |= kind == "init"
                     try:
                         if not (transcript.is_closed or self._calls.puts_off(message)):
                             await self._note(message)
                     except Exception as error:  # noqa: BLE001 - raised when the process has ended
                         hooks.failure, transcript.is_closed = error, True
-                    if transcript.is_closed and (tasks or kind == "init" or hooks.failure) and stop.when() is None:
+                    # Once the transcript is closed, wait for a normal exit, unless Claude would keep working or a
+                    # callback has failed.
+                    if (
+                        transcript.is_closed
+                        and (background_tasks or kind == "init" or hooks.failure)
+                        and stop.when() is None
+                    ):
                         stop.reschedule(0)
         except TimeoutError:
             if not stop.expired():
                 raise
 
     async def _note(self, message: Message) -> None:
+        """Record, count and stream a message from Claude, and pass it to the user's `on_message`."""
         await self._calls.note(message)
         self._turns.note(message)
         self._sender.note(message)
         if isinstance(message, ResultMessage):
+            # Report the call that people will be asked about, which may not be the one that Claude names.
             if (call := self._held(message)) and not message.is_error:
-                held = DeferredToolUse(call.id, call.tool, call.record.fields["input"])
-                message = replace(message, deferred_tool_use=held, stop_reason="tool_deferred", result="")
+                deferred = DeferredToolUse(call.id, call.tool, call.record.fields["input"])
+                message = replace(message, deferred_tool_use=deferred, stop_reason="tool_deferred", result="")
             self._results.append(self._turns.with_recovered(message))
-            self._transcript.is_closed = bool(call or self._calls.queued)  # a background task's end would begin a turn
+            # The turn is suspended, so ignore what follows. The end of a background task would make Claude begin
+            # another turn.
+            self._transcript.is_closed = bool(call or self._calls.queued)
         is_wanted = self._given.include_partial_messages or not isinstance(message, StreamEvent)
-        if is_wanted and self._turn.on_message and inspect.isawaitable(waiting := self._turn.on_message(message)):
-            await waiting
+        if (
+            is_wanted
+            and self._turn.on_message
+            and inspect.isawaitable(callback_result := self._turn.on_message(message))
+        ):
+            await callback_result
 
 
 async def _nothing() -> AsyncIterator[Any]:
-    """No new prompt: Claude continues with the tool that was held."""
+    """Yield no prompts, so that Claude only continues its unfinished turn."""
     no_prompts: tuple[Any, ...] = ()
-    for one in no_prompts:
-        yield one
+    for prompt in no_prompts:
+        yield prompt

@@ -1,6 +1,9 @@
-"""What a session of Claude has used, over the processes that ran its parts.
+"""Adds up the turns, tokens and cost of a Claude session that has run in several processes.
 
-A resumed process goes on counting `total_cost_usd`, `model_usage` and `duration_api_ms`. All else starts at zero.
+`run_claude` starts a new process after each approval or crash, but its result and its limits must cover the whole
+session. A *part* is the share of one step, and a *turn* here is one response of the model. In a resumed process,
+Claude's `total_cost_usd`, `model_usage` and `duration_api_ms` continue from their earlier values. All other numbers in
+a `ResultMessage` start at zero.
 """
 
 from __future__ import annotations
@@ -12,11 +15,21 @@ from typing import Any
 from claude_agent_sdk import AssistantMessage, ClaudeAgentOptions, Message, ResultError, ResultMessage, StreamEvent
 
 _TOKENS = ("input_tokens", "output_tokens", "cache_creation_input_tokens", "cache_read_input_tokens")
+"""The token counts in `ResultMessage.usage`, which leaves out subagents."""
 _MODEL_TOKENS = ("inputTokens", "outputTokens", "cacheCreationInputTokens", "cacheReadInputTokens")
+"""The token counts of each model in `ResultMessage.model_usage`, which includes subagents."""
 
 
 class Turns:
-    """Counts the answers of the main agent's model, as `max_turns` does. `num_turns` counts tool results instead."""
+    """Counts the responses of the main agent's model in one step, as the option `max_turns` does.
+
+    `ResultMessage.num_turns` is no substitute, because it counts tool results.
+
+    Attributes:
+        _ids: the message ids of the responses in this process.
+        _streams: the number of streamed responses that have ended in this process.
+        _recovered: the token counts of each response from the step's earlier tries.
+    """
 
     def __init__(self) -> None:
         self._ids: set[str | None] = set()
@@ -24,18 +37,22 @@ class Turns:
         self._recovered: list[dict[str, int]] = []
 
     def recover(self, entries: list[Any]) -> None:
-        """Take in the answers that the step's earlier tries have left in the transcript."""
-        said = (one["message"] for one in entries if one["type"] == "assistant")
-        usage_by_id = {one.get("id"): one.get("usage", {}) for one in said if one.get("model") != "<synthetic>"}
-        self._recovered = [{name: one.get(name) or 0 for name in _TOKENS} for one in usage_by_id.values()]
+        """Count the responses in the transcript entries that the step's earlier tries have left."""
+        messages = (entry["message"] for entry in entries if entry["type"] == "assistant")
+        # A response has one entry per block, all with the same id. Claude marks the messages that it writes itself as
+        # synthetic.
+        usage_by_id = {
+            message.get("id"): message.get("usage", {}) for message in messages if message.get("model") != "<synthetic>"
+        }
+        self._recovered = [{name: usage.get(name) or 0 for name in _TOKENS} for usage in usage_by_id.values()]
 
     def with_recovered(self, result: ResultMessage) -> ResultMessage:
-        """A result with the turns and tokens of those answers."""
+        """Return a copy of a result that includes the turns and tokens of the step's earlier tries."""
         usage = reduce(_sum, self._recovered, result.usage)
         return replace(result, num_turns=result.num_turns + len(self._recovered), usage=usage)
 
     def note(self, message: Message) -> None:
-        """Take in a message of the session."""
+        """Count a message from Claude, if it belongs to a response of the main agent."""
         if isinstance(message, AssistantMessage) and message.parent_tool_use_id is None:
             self._ids.add(message.message_id)
         elif isinstance(message, StreamEvent) and message.parent_tool_use_id is None:
@@ -43,12 +60,16 @@ class Turns:
 
     @property
     def count(self) -> int:
-        """A gateway may give all answers one id, and an answer may come without a stream."""
+        """The number of responses so far.
+
+        Neither count is reliable alone: a gateway may give all responses the same id, and a response may not be
+        streamed.
+        """
         return len(self._recovered) + max(len(self._ids), self._streams)
 
 
 def added_up(parts: list[ResultMessage]) -> ResultMessage:
-    """The last result, with the numbers of the whole session."""
+    """Return the last result, with the numbers of all parts added up."""
     if len(parts) == 1:
         return parts[0]
     return replace(
@@ -60,53 +81,71 @@ def added_up(parts: list[ResultMessage]) -> ResultMessage:
     )
 
 
-def _sum(first: Any, then: Any) -> Any:
-    if isinstance(first, dict) and isinstance(then, dict):
-        return {key: _sum(first.get(key), then.get(key)) for key in first | then}
-    if type(first) in (int, float, list) and type(then) is type(first):
-        return first + then
-    return first if then is None else then
+def _sum(first: Any, second: Any) -> Any:
+    if isinstance(first, dict) and isinstance(second, dict):
+        return {key: _sum(first.get(key), second.get(key)) for key in first | second}
+    if type(first) in (int, float, list) and type(second) is type(first):
+        return first + second
+    return first if second is None else second
 
 
 def spent_in(result: ResultMessage, earlier: list[ResultMessage], *, is_new: bool) -> tuple[float, int]:
-    """The dollars and tokens of one part, with those of subagents.
+    """Return the dollars and the tokens that one part has used, including its subagents.
 
     Args:
-        result: of the part.
-        earlier: those of the parts before.
-        is_new: whether the session began with the first part.
+        result: the result of the part.
+        earlier: the results of the earlier parts, oldest first.
+        is_new: whether the session began with the first part, instead of resuming an older conversation.
     """
     usd, tokens = result.total_cost_usd or 0, _all_tokens(result)
-    own = sum((result.usage or {}).get(name) or 0 for name in _TOKENS)
+    main_agent_tokens = sum((result.usage or {}).get(name) or 0 for name in _TOKENS)
     if earlier:
-        return max(usd - (earlier[-1].total_cost_usd or 0), 0), max(tokens - _all_tokens(earlier[-1]), own)
-    if is_new or tokens <= own:
-        return usd, max(tokens, own)
-    return usd * own / tokens, own  # Claude does not tell what the older session had cost before
+        return max(usd - (earlier[-1].total_cost_usd or 0), 0), max(
+            tokens - _all_tokens(earlier[-1]), main_agent_tokens
+        )
+    if is_new or tokens <= main_agent_tokens:
+        return usd, max(tokens, main_agent_tokens)
+    # The totals include the older conversation, whose cost Claude does not report. Estimate this part's cost from its
+    # share of the tokens.
+    return usd * main_agent_tokens / tokens, main_agent_tokens
 
 
 def _all_tokens(result: ResultMessage) -> int:
+    """Return the tokens of all models, from the start of the session."""
     models: list[Any] = list((result.model_usage or {}).values())
     return sum(model.get(name) or 0 for model in models for name in _MODEL_TOKENS)
 
 
 def out_of_turns(result: ResultMessage) -> ResultMessage:
-    """The result of a part that only had to make the call of the session's last turn."""
+    """Return a part's result as the error that Claude reports when it reaches `max_turns`.
+
+    This is for a part that ran only to make the tool call of the last allowed turn. Claude has then asked the model
+    once more, and that response is dropped.
+    """
     failed: dict[str, Any] = {"subtype": "error_max_turns", "terminal_reason": "max_turns", "is_error": True}
     return replace(result, num_turns=1, result=None, structured_output=None, permission_denials=[], **failed)
 
 
 def session_error(total: ResultMessage, options: ClaudeAgentOptions, error: ResultError | None = None) -> ResultError:
-    """The error of a later part, with the numbers of the whole session and the limit that the user has set."""
+    """Return the error for a session that has failed in a resumed process.
+
+    Claude's own error has only the numbers of that process, and names the remainder of a limit instead of the user's
+    limit.
+
+    Args:
+        total: the result of the whole session, from `added_up`.
+        options: the user's options.
+        error: the error that the SDK has raised, if any. Its text is kept unless it is about a limit.
+    """
     data = asdict(total) if error is None else dict(error.data)
     data |= {name: getattr(total, name) for name in ("num_turns", "duration_ms", "usage", "permission_denials")}
-    reached = {
+    reason = {
         "error_max_turns": f"Reached maximum number of turns ({options.max_turns})",
         "error_max_budget_usd": f"Reached maximum budget (${options.max_budget_usd})",
     }.get(total.subtype)
-    if error is not None and reached is None:
-        same = ResultError(str(error), data)
-        same.exit_code = error.exit_code
-        return same
-    reached = reached or "; ".join(total.errors or ()) or total.result
-    return ResultError(f"Claude Code returned an error result: {reached}", data | {"errors": [reached]}, exit_code=1)
+    if error is not None and reason is None:
+        updated_error = ResultError(str(error), data)
+        updated_error.exit_code = error.exit_code
+        return updated_error
+    reason = reason or "; ".join(total.errors or ()) or total.result
+    return ResultError(f"Claude Code returned an error result: {reason}", data | {"errors": [reason]}, exit_code=1)

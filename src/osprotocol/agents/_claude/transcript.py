@@ -1,7 +1,13 @@
-"""The transcript of a session, and the tool calls in it.
+"""Keeps the transcript of a Claude session in the journal, so that any worker can continue the session.
 
-The journal has what this run has added. The session's home, a local file or the user's store, has what was said before,
-and is where the next turn looks.
+Claude Code (*Claude*) writes a conversation as JSON lines, called *entries*. There is a main file, and one file per
+subagent. Entries of the conversation have a ``uuid`` and point to their predecessor with ``parentUuid``; bookkeeping
+entries have neither. `Transcript` is passed to the SDK as its session store, and so receives each new entry. It also
+finds the tool calls in the entries, and writes entries of its own to control which call Claude resumes.
+
+The journal has only the entries that this run has added. The session's *home*, which is Claude's local file or the
+user's own store, has what came before. It is also where a later *turn* (a new prompt) looks, so `Transcript.save` keeps
+it up to date.
 """
 
 from __future__ import annotations
@@ -22,15 +28,29 @@ from osprotocol._foundation.ids import random_uuid
 from osprotocol.agents._calls import CallRecord
 
 Entries = dict[str, list[Any]]
-"""Lines of the files of a session. The main file is the empty name, the others are those of subagents."""
+"""The entries of a session, by file name. The main file has the empty name, and the others belong to subagents."""
 FOR_CALLER = "osprotocol-deferred-for-caller"
-"""The type of an entry which says that a hook of the user's has deferred a call, so that a later turn may make it."""
+"""The type of our entry which says that the user's own hook has deferred a call, so that a later turn may resume it."""
 _SHARED = ("sessionId", "timestamp", "cwd", "version", "isSidechain")
+"""The fields that an entry written by us copies from an entry of Claude's."""
 
 
 @dataclass(eq=False)
 class TranscriptCall:
-    """A tool call. It is open until the transcript has its result, or the next prompt."""
+    """A tool call in the transcript.
+
+    Attributes:
+        file: the name of its file; empty for the main agent.
+        response: the ``uuid`` of the entry that contains the call.
+        place: the index among that entry's calls. With `response`, it identifies the call.
+        id: the model's id for the call, which may not be unique.
+        tool: the name of the tool.
+        arguments: the arguments as the model gave them.
+        is_open: whether the transcript has neither the call's result nor a later prompt.
+        is_deferred: whether the transcript says that a hook has deferred the call, for a later process to resume.
+        is_for_caller: whether that was the user's own hook, so that the caller of `run_claude` handles the call.
+        outcome: the kind of result that the transcript has, or None if it has none.
+    """
 
     file: str
     response: str
@@ -45,55 +65,74 @@ class TranscriptCall:
 
     @cached_property
     def record(self) -> CallRecord:
-        """Its record."""
+        """The call's record in the journal. `calls.py` lists its fields."""
         return CallRecord.in_step(self.response, self.place, "", None)
 
     @property
     def is_held(self) -> bool:
-        """Whether the policy has deferred it."""
+        """Whether our hook has deferred the call because of the policy."""
         answer = self.record.fields.get("answer", {}).get("hookSpecificOutput", {})
         return bool(answer.get("permissionDecision") == "defer")
 
     @property
     def is_waiting(self) -> bool:
-        """Whether it is held, and nothing has answered it since."""
+        """Whether the call is held, and has no result in the transcript or in its record."""
         return self.is_open and self.is_held and "result" not in self.record.fields
 
     def is_put_off(self, id: str, result: object) -> bool:
-        """Whether a result only tells the model to repeat this call, since Claude defers one call of a response."""
+        """Return whether a tool result is only Claude's placeholder for this waiting call.
+
+        Claude defers just one call per response. For other deferred calls, it writes a result that tells the model to
+        repeat them. We hide that result, and resume the call instead. The placeholder is recognized by its wording. If
+        that changes, the call counts as answered, and the model has to repeat it.
+        """
         return id == self.id and "hook deferred this call" in str(result) and self.is_waiting
 
     def deferral(self) -> dict[str, Any]:
-        """The fields of the entry which says that it is deferred."""
+        """Return the fields of an entry that marks the call as deferred, in Claude's own format."""
         note = {"toolUseID": self.id, "toolName": self.tool, "toolInput": self.arguments, "permissionMode": "default"}
         hook = {"type": "hook_deferred_tool", "hookName": "settings", "hookEvent": "PreToolUse"}
         return {"type": "attachment", "attachment": hook | note}
 
 
 def blocks_of(entry: Any, *kinds: str) -> list[Any]:
-    """The blocks of some types in an entry's message."""
+    """Return the content blocks of the given types in an entry's message. Plain text counts as a text block."""
     content = entry["message"]["content"] if entry.get("type") in ("user", "assistant") else []
     blocks = [{"type": "text", "text": content}] if isinstance(content, str) else content
-    return [one for one in blocks if one["type"] in kinds]
+    return [block for block in blocks if block["type"] in kinds]
 
 
 def is_prompt(entry: Any) -> bool:
-    """Whether an entry begins a turn."""
+    """Return whether an entry is a prompt, which begins a turn. Tool results have the type ``user`` too."""
     return entry.get("type") == "user" and not (entry.get("isMeta") or blocks_of(entry, "tool_result"))
 
 
 def _uuids(entries: list[Any]) -> set[str]:
-    return {one["uuid"] for one in entries if "uuid" in one}
+    return {entry["uuid"] for entry in entries if "uuid" in entry}
 
 
 class Transcript(SessionStore):
-    """The store of one Claude process.
+    """The transcript as one Claude process sees it, and the session store of that process.
+
+    The constructor loads what the step's earlier tries have stored. `session.py` then calls `open`, and `save` before
+    and after the process. The SDK calls `append`, `load` and `list_subkeys`.
+
+    Args:
+        options: the user's options. Their `session_store`, if any, gets the new entries too.
+        step: JSON data that identifies the step in all of its tries.
 
     Attributes:
-        files: the whole session.
-        added: what this step has added, in any of its tries.
-        is_copy: Claude works on a temporary copy, because the local file is not as this run has left the session.
-        is_closed: what Claude says from now on is not part of the conversation.
+        files: the entries of the whole session.
+        added: the entries that this step has added, in any of its tries.
+        calls: the tool calls in `files`.
+        session: the id of the session; empty until it is known.
+        grown: an event that is set whenever entries are added.
+        is_copy: whether Claude must work on a temporary copy, which the SDK makes from `load`. That is needed if the
+            local file is not as this run has left the session.
+        is_closed: whether Claude's further entries are dropped, because they must not become part of the conversation.
+        _increments: how many records with entries the journal has for this step.
+        _batch: the list that was last passed to `append`.
+        _unstored: the added entries that are not yet in the journal.
     """
 
     def __init__(self, options: ClaudeAgentOptions, step: object) -> None:
@@ -113,126 +152,173 @@ class Transcript(SessionStore):
                 self.added.setdefault(name, []).extend(entries)
 
     def _increment(self) -> CallRecord:
+        """Return the next of the step's numbered records. Its fields are empty unless an earlier try has stored it."""
         return CallRecord.in_step(self._step, self._increments, "transcript", None)
 
     def record(self) -> None:
-        """Add the new entries to the journal."""
+        """Store the new entries in the journal. They become durable with the run's next write."""
         if self._unstored:
             self._increment().update(session=self.session, entries=self._unstored)
             self._unstored, self._increments = {}, self._increments + 1
 
     async def newest_session(self) -> str:
-        """The session that `continue_conversation` continues."""
-        times = await (
+        """Return the id of the session that `continue_conversation` continues, or an empty string if there is none."""
+        sessions = await (
             self._store.list_sessions(self._project) if self._store is not None else asyncio.to_thread(self._list)
         )
-        return str(max(times, key=lambda one: one["mtime"])["session_id"]) if times else ""
+        return str(max(sessions, key=lambda session: session["mtime"])["session_id"]) if sessions else ""
 
     async def open(self, session: str, turns: list[Entries], parts: list[Entries]) -> None:
-        """Read a session, given what this run's earlier turns and this turn's earlier steps have added."""
+        """Assemble the session from its home and the journal.
+
+        Args:
+            session: the id of the session; empty for a new one.
+            turns: the entries that each step of this run's earlier turns has added to the session.
+            parts: the entries that each earlier step of this turn has added.
+
+        Raises:
+            FileNotFoundError: this turn continues a conversation that this machine does not have.
+        """
         self.session = session
         home = await self._home()
-        known, own = _uuids(home), [one for part in (*parts, self.added) for one in part.get("", ())]
-        before = home + [one for part in turns if _uuids(part.get("", [])) - known for one in part[""]]
-        ours, lead = _uuids(own), list(takewhile(lambda one: "uuid" not in one, own))
-        before = [one for one in takewhile(lambda one: one.get("uuid") not in ours, before) if one not in lead]
-        if ours and own[len(lead)].get("parentUuid") not in {None, *_uuids(before)}:
+        home_uuids, turn_entries = _uuids(home), [entry for part in (*parts, self.added) for entry in part.get("", ())]
+        # The earlier conversation is the home, plus those steps of earlier turns that the home lacks.
+        earlier_entries = home + [
+            entry for part in turns if _uuids(part.get("", [])) - home_uuids for entry in part[""]
+        ]
+        turn_uuids, leading_metadata = (
+            _uuids(turn_entries),
+            list(takewhile(lambda entry: "uuid" not in entry, turn_entries)),
+        )
+        # Cut it off where this turn begins, because from there on only the journal counts.
+        earlier_entries = [
+            entry
+            for entry in takewhile(lambda entry: entry.get("uuid") not in turn_uuids, earlier_entries)
+            if entry not in leading_metadata
+        ]
+        # The first message of this turn must find its predecessor.
+        if turn_uuids and turn_entries[len(leading_metadata)].get("parentUuid") not in {None, *_uuids(earlier_entries)}:
             raise FileNotFoundError(
                 f"The earlier turns of Claude's session {session} are not on this machine. "
                 "Share CLAUDE_CONFIG_DIR or a session_store between the workers, and retry the run"
             )
-        for part in ({"": before}, *parts, self.added):
+        for part in ({"": earlier_entries}, *parts, self.added):
             for name, entries in part.items():
                 self._index(name, entries)
-        self.is_copy = bool(ours) and _uuids(self.files[""]) != known
+        self.is_copy = bool(turn_uuids) and _uuids(self.files[""]) != home_uuids
 
     def executed_calls(self, parts: list[Entries]) -> list[TranscriptCall]:
-        """The calls that have reached their tools, in this step or in some earlier ones."""
+        """Return the calls whose tools have run, in this step or in the earlier steps that added `parts`."""
         responses = _uuids([entry for part in (*parts, self.added) for entries in part.values() for entry in entries])
-        own = (call for call in self.calls if call.response in responses)
-        return [call for call in own if call.outcome == "result" or call.record.fields.get("executed")]
+        calls_in_steps = (call for call in self.calls if call.response in responses)
+        return [call for call in calls_in_steps if call.outcome == "result" or call.record.fields.get("executed")]
 
     def _index(self, name: str, entries: list[Any]) -> None:
+        """Append entries to the file `name` in `files`, and update `calls` from them."""
         self.files.setdefault(name, []).extend(entries)
-        waiting = [one for one in self.calls if one.is_open and one.file == name]
+        open_calls = [call for call in self.calls if call.is_open and call.file == name]
         for entry in entries:
             results = blocks_of(entry, "tool_result")
-            note = entry.get("attachment", {})
-            for call in waiting:
-                call.is_deferred |= (note.get("type"), note.get("toolUseID")) == ("hook_deferred_tool", call.id)
+            attachment = entry.get("attachment", {})
+            for call in open_calls:
+                call.is_deferred |= (attachment.get("type"), attachment.get("toolUseID")) == (
+                    "hook_deferred_tool",
+                    call.id,
+                )
                 call.is_for_caller |= (entry.get("type"), entry.get("id")) == (FOR_CALLER, call.id)
                 result = next((block for block in results if block["tool_use_id"] == call.id), None)
                 call.is_open = result is None and not is_prompt(entry)
                 if result is not None:
                     call.outcome = "error" if result.get("is_error") else "result"
+                    # Two calls may have the same id, and each result closes only one.
                     results.remove(result)
             uses = enumerate(blocks_of(entry, "tool_use"))
-            new = [
-                TranscriptCall(name, entry["uuid"], place, one["id"], one["name"], one["input"]) for place, one in uses
+            new_calls = [
+                TranscriptCall(name, entry["uuid"], index, use["id"], use["name"], use["input"]) for index, use in uses
             ]
-            self.calls += new
-            waiting = [one for one in waiting if one.is_open] + new
+            self.calls += new_calls
+            open_calls = [call for call in open_calls if call.is_open] + new_calls
 
     def _add(self, name: str, entries: list[Any]) -> None:
+        """Append entries that belong to this step, and queue them for the journal."""
         self._index(name, entries)
         for files in (self.added, self._unstored):
             files.setdefault(name, []).extend(entries)
         self.grown.set()
 
     def write(self, *, is_ours: bool = True, **fields: Any) -> None:
-        """Add an entry to the main file. One that is not ours completes an earlier turn."""
-        last = next((one for one in reversed(self.files[""]) if "uuid" in one), {"uuid": None})
-        same = {name: last.get(name) for name in _SHARED}
-        chained = same | {"parentUuid": last["uuid"], "uuid": random_uuid()}
+        """Append an entry of our own making to the main file, linked to the last entry.
+
+        With `is_ours` False, the entry completes an earlier turn, so it is not stored with this step.
+        """
+        last = next((entry for entry in reversed(self.files[""]) if "uuid" in entry), {"uuid": None})
+        copied_fields = {name: last.get(name) for name in _SHARED}
+        chained = copied_fields | {"parentUuid": last["uuid"], "uuid": random_uuid()}
         (self._add if is_ours else self._index)("", [fields if fields["type"] == FOR_CALLER else chained | fields])
 
     def defer(self, call: TranscriptCall) -> None:
-        """Make a call the one that Claude resumes, which is the last that was deferred."""
-        notes = [one.get("attachment", {}) for one in self.files[""]]
-        ids = [one["toolUseID"] for one in notes if one.get("type") == "hook_deferred_tool"]
-        if not call.is_deferred or ids[-1] != call.id:
+        """Make Claude resume this call. Claude resumes the call that was deferred last, so add a deferral if needed."""
+        attachments = [entry.get("attachment", {}) for entry in self.files[""]]
+        deferred_ids = [
+            attachment["toolUseID"] for attachment in attachments if attachment.get("type") == "hook_deferred_tool"
+        ]
+        if not call.is_deferred or deferred_ids[-1] != call.id:
             self.write(**call.deferral())
 
     def _corrected(self, entry: Any) -> Any:
-        """An entry of Claude's, or a deferral in its place if it puts a call off."""
+        """Return an entry from Claude, or a deferral in its place if it is the placeholder result of a waiting call."""
         for block, call in product(blocks_of(entry, "tool_result"), self.calls):
             if call.is_put_off(block["tool_use_id"], block.get("content")):
                 return {name: entry.get(name) for name in ("uuid", "parentUuid", *_SHARED)} | call.deferral()
         return entry
 
     async def save(self, *, may_replace: bool = True) -> None:
-        """Bring the home up to date. A local file that has taken another course is kept beside the new one."""
+        """Bring the session's home up to date with the main file.
+
+        The user's store gets the missing entries, and a local file is rewritten. A local file that has entries which we
+        lack has *diverged*. It is replaced only with `may_replace`, and is then kept as a backup.
+        """
         home, entries = await self._home(), self.files[""]
-        known, ours = _uuids(home), _uuids(entries)
-        if _uuids(before := list(takewhile(lambda one: one.get("uuid") not in ours, home))):
-            entries = before + entries  # Claude has found the session by its title or path
-        missing = [one for one in entries if "uuid" in one and one["uuid"] not in known]
-        missing += [one for one in entries[-1:] if one.get("type") == FOR_CALLER and one not in home[-2:]]
-        has_diverged = bool(known - _uuids(entries))
+        home_uuids, our_uuids = _uuids(home), _uuids(entries)
+        if _uuids(before := list(takewhile(lambda entry: entry.get("uuid") not in our_uuids, home))):
+            # Claude resumed the session by its title or path, so `open` could not read its beginning.
+            entries = before + entries
+        missing = [entry for entry in entries if "uuid" in entry and entry["uuid"] not in home_uuids]
+        # Our `FOR_CALLER` entry has no uuid. If it is saved, it is last in the home, or followed only by the entry from
+        # `_end`.
+        missing += [entry for entry in entries[-1:] if entry.get("type") == FOR_CALLER and entry not in home[-2:]]
+        has_diverged = bool(home_uuids - _uuids(entries))
         if self._store is not None and missing:
             await self._store.append(self._key(), missing + self._end())
         elif self._store is None and (may_replace if has_diverged else missing):
             await asyncio.to_thread(self._replace, entries + self._end(), has_diverged)
 
     def _end(self) -> list[Any]:
-        """Claude resumes at the entry that this one names. It writes its own only now and then."""
-        last = [one["uuid"] for one in self.files[""] if "uuid" in one][-1:]
-        return [{"type": "last-prompt", "leafUuid": one, "sessionId": self.session} for one in last]
+        """Return a list with the entry that makes Claude resume after our last message, or an empty list.
+
+        Claude resumes at the message that the ``last-prompt`` entry names, and writes that entry only now and then.
+        """
+        last_uuids = [entry["uuid"] for entry in self.files[""] if "uuid" in entry][-1:]
+        return [{"type": "last-prompt", "leafUuid": uuid, "sessionId": self.session} for uuid in last_uuids]
 
     async def _home(self) -> list[Any]:
-        if not self.session.replace("-", "").isalnum():  # Claude also resumes by a title or a path
+        """Return the main file's entries from the user's store, or else from the local file. The list may be empty."""
+        if not self.session.replace("-", "").isalnum():  # This is no id: Claude also accepts a title or a path.
             return []
         stored = None if self._store is None else await self._store.load(self._key())
         return list(stored) if stored else await asyncio.to_thread(self._read)
 
     def _key(self, key: Any = None) -> Any:
+        """Return a key for the user's store: the SDK's `key`, or that of the main file, in the original project."""
         return {"session_id": self.session, **(key or {}), "project_key": self._project}
 
     def _list(self) -> list[Any]:
+        """List the project's local sessions, in the form of `SessionStore.list_sessions`."""
         files = (self._folder / self._project).glob("*.jsonl")
-        return [{"session_id": one.stem, "mtime": one.stat().st_mtime} for one in files]
+        return [{"session_id": path.stem, "mtime": path.stat().st_mtime} for path in files]
 
     def _path(self) -> Path:
+        """Return the path of the session's local file. An existing file in another project's folder counts too."""
         path = self._folder / self._project / f"{self.session}.jsonl"
         return path if path.exists() else next(self._folder.glob(f"*/{path.name}"), path)
 
@@ -245,33 +331,38 @@ class Transcript(SessionStore):
         return entries
 
     def _replace(self, entries: list[Any], keeps_old: bool) -> None:
+        """Replace the local file atomically. With `keeps_old`, the previous file is kept with the suffix ``.old``."""
         path = self._path()
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        new = path.with_suffix(f".{random_uuid()}.new")
-        new.touch(mode=0o600)
-        new.write_text("".join(json.dumps(one, separators=(",", ":")) + "\n" for one in entries))
+        temporary_path = path.with_suffix(f".{random_uuid()}.new")
+        temporary_path.touch(mode=0o600)
+        temporary_path.write_text("".join(json.dumps(entry, separators=(",", ":")) + "\n" for entry in entries))
         if keeps_old:
-            path.replace(new.with_suffix(".old"))
-        new.replace(path)
+            path.replace(temporary_path.with_suffix(".old"))
+        temporary_path.replace(path)
 
     async def append(self, key: Any, entries: list[Any]) -> None:
+        """Receive a batch of new entries from the SDK, and pass them on to the user's store."""
         if key["session_id"] != self.session:  # a new session or a fork, which Claude writes from its beginning
             self.session, self.files = key["session_id"], {"": []}
             self.calls, self.added, self._unstored = [], {}, {}
-        kept = [self._corrected(one) for one in entries if not self.is_closed or one["type"] == "cost-state"]
+        # A closed transcript still accepts the entry in which Claude keeps the session's cost.
+        accepted = [self._corrected(entry) for entry in entries if not self.is_closed or entry["type"] == "cost-state"]
         if entries is not self._batch:  # the SDK repeats a batch if the user's store fails
             self._batch = entries
-            self._add(key.get("subpath") or "", kept)
-        if self._store is not None and kept:
-            await self._store.append(self._key(key), kept)
+            self._add(key.get("subpath") or "", accepted)
+        if self._store is not None and accepted:
+            await self._store.append(self._key(key), accepted)
 
     async def load(self, key: Any) -> list[Any] | None:
+        """Return the entries from which the SDK resumes a file, or None to let Claude use its local file."""
         name = key.get("subpath") or ""
         if self.is_copy and self.files.get(name):
             return self.files[name] + ([] if name else self._end())
         return None if self._store is None else await self._store.load(self._key(key))
 
     async def list_subkeys(self, key: Any) -> list[str]:
+        """Return the names of the subagents' files, for the SDK to `load`."""
         names = set(self.files) - {""}
         if self._store is not None and hasattr(self._store, "list_subkeys"):
             with suppress(NotImplementedError):

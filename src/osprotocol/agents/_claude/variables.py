@@ -1,4 +1,10 @@
-"""Stores with each call what it has changed in the workflow's variables, since a repeated step skips that call."""
+"""Stores, while a Claude step runs, what its tools and hooks change in the workflow's variables.
+
+A step's changes to shared objects are normally stored only with its result. But when a Claude step is executed again
+after a crash, it skips the tool calls that had finished, so their changes would be lost. `calls.py` therefore calls
+`Changes.store` before it commits a call, and the step's next try applies the stored changes first. `closures.py` finds
+the variables.
+"""
 
 from __future__ import annotations
 
@@ -14,11 +20,29 @@ from osprotocol.errors import WorkflowDefinitionError
 
 
 class _Running(list["Changes"]):
-    """The sessions that run in this pass. They may share variables, so all store their changes at the same moments."""
+    """The `Changes` of all Claude steps that are running in this pass.
+
+    These steps may share variables, so they all store their changes at the same moments.
+    """
 
 
 class Changes:
-    """The changes of one step so far. Its own record has them all, and reports those that cannot be stored."""
+    """The changes that one step has made so far, stored as a numbered series of records.
+
+    Each record has ``changes``, a list of [variable name, digest before, digest after, change], and ``overlap``. A
+    change that cannot be stored is skipped here, because the step's own result reports it.
+
+    Args:
+        variables: the variables to watch.
+        step: JSON data that identifies the step in all of its tries.
+
+    Attributes:
+        _roots: the watched objects, by name.
+        _count: the number of records so far.
+        _has_overlap: whether another Claude step has run at the same time. Its records may then have the same changes.
+        _digests: a digest of each object as of its last stored change.
+        _states: the change tracker of each object.
+    """
 
     def __init__(self, variables: ClosedOver, step: object) -> None:
         run = this_run()
@@ -28,6 +52,7 @@ class Changes:
         self._states = {name: run.track_changes(name, root, reports_losses=False) for name, root in self._roots.items()}
 
     def _record(self) -> CallRecord:
+        """Return the next record of the series. Its fields are empty unless an earlier try has stored it."""
         return CallRecord.in_step(self._step, self._count, "variables", None)
 
     def _digest(self, name: str) -> str:
@@ -35,14 +60,17 @@ class Changes:
 
     @asynccontextmanager
     async def kept(self) -> AsyncIterator[None]:
-        """Around a try: first make the changes of the earlier ones, unless a session beside it has."""
+        """Wrap one try of the step: apply the changes of earlier tries first, and store the new ones at the end."""
         stored: list[Any] = []
         while fields := self._record().fields:
             stored, self._count, self._has_overlap = stored + fields["changes"], self._count + 1, fields["overlap"]
         with self._variables.restored():
             for name, before, _, changes in stored:
+                # A concurrent step may already have applied the same change. So after an overlap, apply a change only
+                # to the state that it was made in.
                 if not self._has_overlap or self._digest(name) == before:
                     self._states[name].apply(changes, has_displaced_steps=False)
+        # Warn if an object has not ended up in its last stored state.
         for name, after in {name: after for name, _, after, _ in stored if self._has_overlap}.items():
             if self._digest(name) != after:
                 warn(f"{name} may lack what Claude's tools changed in it before an interruption", in_steps=True)
@@ -55,24 +83,28 @@ class Changes:
             await self.store()
 
     async def store(self) -> None:
-        """Store the new changes. They are durable with the next record of the run."""
-        for one in self._running:
-            await one._store()
+        """Store the new changes of all running Claude steps. They become durable with the run's next write."""
+        for step_changes in self._running:
+            await step_changes._store()
 
     async def _store(self) -> None:
-        found = []
+        """Add a record with this step's changes since the previous record, if there is anything new."""
+        new_changes = []
         self._variables.read()
-        for name, state in self._states.items():
+        for name, tracker in self._states.items():
             with suppress(WorkflowDefinitionError):
-                if (changes := state.record("", "claude")) or name not in self._digests:
+                # The empty string is the tracker's id for the only call that it watches, and ``claude`` is the step's
+                # name.
+                if (changes := tracker.record("", "claude")) or name not in self._digests:
                     before, self._digests[name] = self._digests.get(name), self._digest(name)
-                    found += [[name, before, self._digests[name], changes]] if changes else []
-            await state.watch("", _nothing)
+                    new_changes += [[name, before, self._digests[name], changes]] if changes else []
+            # Take a new snapshot, with which the next `record` compares.
+            await tracker.watch("", _nothing)
         has_overlap = self._has_overlap or (bool(self._states) and len(self._running) > 1)
-        if found or has_overlap != self._has_overlap:
-            self._record().update(changes=found, overlap=has_overlap)
+        if new_changes or has_overlap != self._has_overlap:
+            self._record().update(changes=new_changes, overlap=has_overlap)
             self._count, self._has_overlap = self._count + 1, has_overlap
 
 
 async def _nothing() -> None:
-    """Lets a state begin to watch, without giving way to another task."""
+    """Return at once, so that a tracker's `watch` takes a snapshot without yielding to another task."""
