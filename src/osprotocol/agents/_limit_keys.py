@@ -88,7 +88,7 @@ class _Arguments:
         self.are_valid &= all(name in self.by_name for name in self._required)
 
     def _with_schema_defaults(self) -> dict[str, Any]:
-        """Return the arguments by name, in the order of the schema, since a model writes them in any order."""
+        """Return the keyword arguments and the schema's defaults in schema order, since a model's order varies."""
         kwargs = self._call.kwargs
         value_by_name: dict[str, Any] = {}
         for name, field in self._properties.items():

@@ -67,7 +67,7 @@ class Handover(NamedTuple):
     question: Ask | None
 
     def completed(self, rule: Allow | Ask | Deny) -> Allow | Ask | Deny:
-        """Return the rule to apply, with the graph's approvers and timeout where it has none of its own."""
+        """Return the rule to apply in place of `rule`. An `Ask` defaults to the graph's approvers and timeout."""
         if isinstance(rule, Allow) and self.question is not None:
             rule = self.question
         if not isinstance(rule, Ask):
@@ -143,7 +143,7 @@ class AgentTools:
     with_subagents: Callable[[str], AbstractContextManager[None]]
 
     async def invoke(self, node_input: Any, config: RunnableConfig) -> Any:
-        """Run one call."""
+        """Run one tool call as a step, then in hosted code if it was handed over. Return the node's update."""
         if (call := _call_in(node_input)) is None:
             return await self.as_step(self._call_tools, node_input, config)
         task = self._task_of(call["name"], config)
@@ -202,6 +202,7 @@ class AgentTools:
         _bypass.set(_Bypass(self.agent, self.node) if agent_of(subagent) is None else None)
 
     def _handover(self, task: _Task, *, key: str, has_question: bool) -> Handover:
+        """Build the handover from a step's result. A replay lacks the original question, and uses `Ask()`."""
         return Handover(
             node=self.agent.guard(self.node),
             rules=self.run.rules,
@@ -264,7 +265,7 @@ def _as_result(update: Any, call: dict[str, Any]) -> Any:
 
 
 class _Bypass(BaseCallbackHandler):
-    """Stops a subagent without `Durable` from calling a tool of its agent that the policy restricts."""
+    """Fails the run if a subagent without `Durable` calls a tool that the outer agent's policy restricts."""
 
     # These flags tell LangChain to propagate the handler's errors, to call it without a thread pool, and to send it no
     # events of chains or models.

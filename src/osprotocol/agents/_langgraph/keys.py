@@ -84,6 +84,7 @@ class Visit:
         self.key = key = str(self.key) if self._inherits else step.idempotency_key
 
         def find_key() -> str:
+            # Code that reads the key is presumably about to cause an effect.
             self.guard.note_effect()
             return key
 

@@ -27,7 +27,7 @@ class _Copy(NamedTuple):
 
 
 class _Copies(NamedTuple):
-    """Copies data and serializes nothing: without a checkpointer, a state may have any object."""
+    """A LangGraph serializer that only copies, since a graph without a checkpointer may hold any object."""
 
     copy: Callable[[Any], Any]
 
@@ -70,7 +70,7 @@ class Scratch(OwnSaver):
         self._subgraphs: dict[str, set[str]] = defaultdict(set)
 
     def take_interrupts(self) -> list[tuple[str, Interrupt]]:
-        """The interrupts since the last time, each with its place in the graph."""
+        """Return and forget the interrupts since the last call, as sorted ``(task path, interrupt)`` pairs."""
         interrupts_by_path, self._interrupts = self._interrupts, {}
         return [
             (path, interrupt) for path, interrupts in sorted(interrupts_by_path.items()) for interrupt in interrupts

@@ -43,7 +43,7 @@ class AnswerGuard:
         self.unused: Callable[[], list[Any]] = list
 
     def note_effect(self) -> None:
-        """Call this, in any thread, before what may be an effect."""
+        """Count an effect before it happens, in any thread, and stop the run if the answer was skipped."""
         self._effects += 1
         if self._effects_before is not None and self._effects > self._effects_before and self._is_skipping():
             self._stop("It was stopped before its next tool call or idempotency key. Restore the question")

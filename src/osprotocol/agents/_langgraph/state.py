@@ -82,7 +82,10 @@ def with_input_ids(graph_input: Any, keys: frozenset[str], location: str) -> Any
 
 
 def with_message_ids(update: Any, keys: frozenset[str]) -> Any:
-    """An update whose messages have ids: a later node may name them. As in a reducer, a message itself gets its id."""
+    """Return a node's update in which the messages under `keys` have ids.
+
+    Like LangGraph's reducer, this sets the id on the message object itself.
+    """
     return _with_ids(update, keys, lambda id: id or random_uuid(), copies=False)
 
 
@@ -136,7 +139,7 @@ def _with_ids(update: Any, keys: frozenset[str], id_for: Callable[[str | None], 
 
 
 def without_state(result: Any, state: Any) -> Any:
-    """A result in which the objects of the state, and its messages, are references."""
+    """Return a node's result with references in place of the values and messages of its input state."""
     parts = parts_of_state(state)
     # Objects are recognized by identity. Atoms and tuples are left out, since Python shares them between unrelated
     # uses.

@@ -281,6 +281,7 @@ class NodeStep:
         return note_result(self._config, with_state(outcome[_UPDATE], self._state))
 
     def _note_results(self, record_ids: Sequence[str]) -> None:
+        """Report finished tool calls to the checkpointer and the transcript, in case the node never returns."""
         for record_id in record_ids:
             result = _VALUES.load(self._visit.record(record_id).fields.get("result"))
             self._run.transcript.note_finished(note_result(self._config, result))

@@ -63,6 +63,8 @@ class StepStore(BaseStore):
         return await self._store.abatch(ops)
 
     async def _in_step(self, ops: list[Any], *, is_sync: bool) -> list[Any]:
+        """Execute or replay operations as a step, and return their results. `is_sync` selects ``batch``."""
+
         async def execute() -> list[Any]:
             return await (asyncio.to_thread(self._store.batch, ops) if is_sync else self._store.abatch(ops))
 

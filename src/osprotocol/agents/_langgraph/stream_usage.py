@@ -53,7 +53,10 @@ class AskingForUsage:
 
 
 def _asking_copy(model: Any, options: Mapping[str, Any]) -> Any:
-    """None unless it is for us to ask."""
+    """Return a copy of a model with ``stream_usage`` on, or None if the request must stay unchanged.
+
+    It stays unchanged if the user has set the option either way, or if osprotocol did not turn streaming on.
+    """
     is_set = _FIELD in model.model_fields_set and model.stream_usage is not None
     model_options = {"extra_body": getattr(model, "extra_body", None), **getattr(model, "model_kwargs", {})}
     if is_set or not asks_for_usage.get() or _has_choice(model_options | dict(options)):

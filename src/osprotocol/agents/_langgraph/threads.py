@@ -229,7 +229,7 @@ class Thread(BaseCheckpointSaver[Any]):
             self._journaled |= base.values
         await base.apply(self._local, self._configurable)
 
-    # ------------------------------------------------------------------ its end
+    # ------------------------------------------------------------------ saving the call
 
     @property
     def _place(self) -> str:

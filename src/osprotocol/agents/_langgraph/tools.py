@@ -42,7 +42,10 @@ node_tools: ContextVar[NodeTools] = ContextVar("osprotocol_langgraph_tools")
 
 
 def state_for_tools(node: ToolNode, node_input: Any, config: Any) -> Any:
-    """The state that tools get. An agent sends its `ToolNode` only the calls, and that reads the state itself."""
+    """Return the state that a node's tools will get.
+
+    An agent sends its `ToolNode` only a list of calls, and the node then reads the state itself.
+    """
     return node._extract_state(node_input, config) if isinstance(node_input, list) else node_input
 
 

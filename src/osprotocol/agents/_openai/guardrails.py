@@ -25,6 +25,8 @@ from osprotocol.agents._openai.scope import Scope, ToolCall, current_scope
 
 
 class _Guardrail(Guards):
+    """One run of a guardrail for a call. Only the decision's ``behavior`` is recorded, not its ``output_info``."""
+
     def dump(self, result: Any) -> Any:
         return dict(result.behavior)
 

@@ -157,6 +157,7 @@ class _ModelInSteps(Proxy):
         return events
 
     def _stream_with_usage(self, args: Any, kwargs: Any) -> AsyncIterator[Any]:
+        """Start a stream that includes token usage, unless the user has set that option or the server rejects it."""
         stream: Callable[..., AsyncIterator[Any]] = self._target.stream_response
         plain_stream = partial(stream, *args, **kwargs)
         settings = kwargs["model_settings"] if "model_settings" in kwargs else args[2]
@@ -231,7 +232,10 @@ def _response_of(events: list[Any]) -> ModelResponse:
 
 
 def _dump(value: Any) -> Any:
-    """Data of the provider as it came: the client validates none of it, so fields may be missing or unknown."""
+    """Return a provider's data as JSON data, just as it arrived.
+
+    The OpenAI client does not validate responses, so fields may be missing or unknown.
+    """
     if hasattr(value, "model_dump"):
         return value.model_dump(mode="json", by_alias=True, exclude_unset=True, warnings=False)
     return to_jsonable_python(value)

@@ -66,7 +66,7 @@ class Proxy:
 
 
 async def awaited(result: Any) -> Any:
-    """The result of a user's function, which the SDK allows to be async or not."""
+    """Return the result of a user's sync or async function, awaiting it if necessary."""
     return await result if inspect.isawaitable(result) else result
 
 
@@ -84,6 +84,7 @@ def substitute(cls: Any, **substitutes: Substitute) -> None:
 
 
 def _intercept(cls: Any, substitutes: dict[str, Substitute]) -> None:
+    """Patch a class's ``__getattribute__``. Fields that are added to `substitutes` later are intercepted too."""
     original_getattribute = cls.__getattribute__
 
     def __getattribute__(self: Any, name: str) -> Any:

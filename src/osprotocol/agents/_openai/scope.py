@@ -93,7 +93,7 @@ class ToolCall:
 
     @classmethod
     def of_text(cls, name: str, id: str, text: str | None, tool: FunctionTool | None = None) -> ToolCall:
-        """A call whose arguments the model wrote as text."""
+        """Parse a call whose arguments the model wrote as text. `schema` and `is_broken` need the `tool`."""
         try:
             parsed = json.loads(text or "{}")
         except ValueError:
@@ -229,6 +229,7 @@ class Scope:
         return entries
 
     async def _ask(self, item: ToolApprovalItem, waiting: list[tuple[object, Scope, str]]) -> Outcome:
+        """Decide one interruption, and grant an allowed call in the scope that it belongs to; see `_waiting`."""
         owning_scope, outer_call_id = _claim(waiting, item, self)
         call, step_call_ids = _call_of(item)
         # A policy function is not called with invalid arguments. The empty policy applies the default rule.
