@@ -1,7 +1,13 @@
-"""`Turn`: one call of an agent, as it looks from outside all of its middleware.
+"""Observes one call of a LangChain agent from outside all of its middleware.
 
-`Durable` is the innermost middleware, so it sees neither what a guard blocks nor what a filter changes. The call
-therefore runs on a copy of the graph whose nodes and tool calls are wrapped.
+`Durable` is the innermost middleware, so it sees neither the tool calls that other middleware blocks nor the messages
+that it changes. Both matter: a replay must block the same calls, and the run's stream must show the conversation as
+middleware has left it. `graphs.py` therefore runs each call on a copy of the agent from `with_turn`, whose nodes and
+tool calls go through a `Turn`.
+
+An agent from ``create_agent`` is a graph with the nodes ``model`` and ``tools``, and a node for each hook of a
+middleware, such as ``NAME.after_model``. Here, the *transcript* is what the run's stream shows of the conversation
+(`_langgraph/sending.py`). It holds tool results back until middleware can no longer change them.
 """
 
 from __future__ import annotations
@@ -38,14 +44,23 @@ from osprotocol.agents._streaming import Stream
 from osprotocol.errors import InvalidValueError
 
 _TURN = "_osprotocol_turn"
+"""The attribute in which the copy of an agent keeps its `Turn`."""
 
 
 class Turn:
-    """What the nodes of one call share.
+    """The state that the nodes of one call of an agent share.
+
+    Args:
+        content: a summary of the call's input, which distinguishes it from other calls.
+        is_resumed: whether this same turn continues after an interrupt. Otherwise, the user's code makes a new call.
 
     Attributes:
-        durable: the agent's `Durable`, once that has been called.
-        is_resumed: whether it goes on after an interrupt. Otherwise another call does.
+        durable: the agent's `Durable`; None until that has been called, or if the agent has none.
+        transcript: what the stream shows of this call.
+        _is_in_node: whether the agent runs inside the step of a node of `run_graph`, and shares that node's transcript.
+        _unsettled: the updates of the transcript that are postponed until it is known whether the agent streams.
+        _calls: the records of the tool calls in the model's latest response.
+        _has_asked: whether a node was interrupted since that response, to ask people.
     """
 
     def __init__(self, content: Any, *, is_resumed: bool) -> None:
@@ -58,14 +73,20 @@ class Turn:
         self._content, self._calls, self._has_asked = content, Response(), False
 
     def join(self, durable: Any, stream: Stream) -> None:
-        """Note the agent's `Durable`, and what it streams. In a resumed call, nodes run before that is known."""
+        """Register the agent's `Durable` and its option `stream`, and apply the postponed updates if it streams.
+
+        `Durable` calls this whenever it runs. In a resumed call, other nodes may run before that.
+        """
         self.durable, self.transcript.stream = durable, self.transcript.stream or stream
         while stream and self._unsettled:
             self._unsettled.pop(0)()
 
     @contextmanager
     def ending(self) -> Iterator[None]:
-        """Around the graph: send the results with which it ends."""
+        """Wrap an execution of the graph, and send the held-back tool results at its end.
+
+        They stay held back if the graph was interrupted and this turn will continue.
+        """
         self._is_interrupted = False
         try:
             yield
@@ -76,9 +97,10 @@ class Turn:
             self.transcript.flush()
 
     async def run_node(self, name: str, invoke: Callable[[], Awaitable[Any]], state: Any, config: Any) -> Any:
-        """Run a node, and take in what it returns."""
+        """Run a node by awaiting `invoke`, update the transcript and the call records, and return the node's update."""
         transcript, metadata = self.transcript, config["metadata"]
-        own = Sender(
+        # A sender scans the state for its messages, so pass the state only if the agent may stream.
+        this_sender = Sender(
             transcript,
             state if transcript.stream or self.durable is None or name == "model" else None,
             is_step=self._is_in_node,
@@ -88,31 +110,36 @@ class Turn:
             with (
                 setting(current_turn, self),
                 setting(tool_guards, None),
-                setting(node_sender, own),
-                setting(sender, own if own.is_step else None),
+                setting(node_sender, this_sender),
+                setting(sender, this_sender if this_sender.is_step else None),
             ):
                 update = await invoke()
         except GraphBubbleUp:
             self._has_asked = self._is_interrupted = True
             raise
         except Exception:
-            own.withdraw(with_last=name.endswith((".after_model", ".after_agent")))
-            if name != "tools":  # a filter may have rejected them
+            # A hook that fails after the model has rejected the last message, so withdraw that too.
+            this_sender.withdraw(with_last=name.endswith((".after_model", ".after_agent")))
+            if name != "tools":  # Middleware may have failed in order to reject the held-back results.
                 transcript.skip_results()
             raise
         if transcript.stream or (self.durable is None and name.endswith(".after_model")):
+            # The key names the parts of a message that no step has streamed, such as one that middleware has written.
             key = digest_of([self._content, metadata["langgraph_step"], [*messages_in(update)][-1:]])
-            self._unsettled.append(partial(own.settle, update, (step_name(name), key)))
+            self._unsettled.append(partial(this_sender.settle, update, (step_name(name), key)))
             self.join(self.durable, transcript.stream)
         if name == "model" and self.durable is not None:
-            for answer in [one for one in messages_in(update) if isinstance(one, AIMessage)][-1:]:
-                self._calls, self._has_asked = Response(answer.id, map(call_of, answer.tool_calls)), False
+            for response in [message for message in messages_in(update) if isinstance(message, AIMessage)][-1:]:
+                self._calls, self._has_asked = Response(response.id, map(call_of, response.tool_calls)), False
         elif name.endswith(".before_agent") and isinstance(update, dict) and is_hosted():
-            self._check_unchanged(name, {key: one for key, one in update.items() if key != "messages"}, config)
+            self._check_unchanged(name, {key: value for key, value in update.items() if key != "messages"}, config)
         return update
 
     def _check_unchanged(self, name: str, loaded: dict[str, Any], config: Any) -> None:
-        """Warn if middleware loads other data than in the first pass. It may be secret, so only a digest is stored."""
+        """Warn if a ``before_agent`` hook has loaded other data into the state than in the first pass.
+
+        The data may be secret, so only its digest is stored. Data that cannot be serialized is not checked.
+        """
         with suppress(InvalidValueError):
             digest = digest_of(GraphValues().dump(loaded))
             record = CallRecord.in_code(self._content, config["configurable"].get("thread_id"), name, None)
@@ -123,19 +150,27 @@ class Turn:
                 warn(f"{name} has read other data on replay, so the agent goes on with that; {advice}")
 
     async def call_tool(self, middleware: Any, request: Any, execute: Any) -> Any:
-        """Pass a call through the middleware."""
+        """Pass a tool call through the agent's middleware, and return its result.
+
+        This replaces the wrapper that ``ToolNode`` calls for each tool call. `middleware` is the original wrapper,
+        which chains all middleware, and `execute` runs the tool itself.
+        """
         if not is_hosted():
             return await middleware(request, execute)
         call = call_of(request.tool_call)
         record = self._calls.take(call)
-        if not self._has_asked:  # the journal has what people have decided
+        # Record which calls middleware has removed from the response. After an interrupt, people have decided that, and
+        # the journal already has their answer.
+        if not self._has_asked:
             self._calls.block_all_but(map(call_of, _pending(request.state["messages"])))
+        # Middleware removed this call in an earlier pass, so it must not run in this one either.
         if record.fields.keys() == {"blocked"}:
             return refusal(request, record.fields["blocked"])
         guards = ToolGuards(record, request, execute, self.durable)
         try:
             result = await self._calls.parallel.run(partial(guards.pass_through, middleware), record, guards.jumps)
         except asyncio.CancelledError:
+            # Keep any result so far for the saved conversation, but stream it only if middleware has accepted it.
             result = note_result(request.runtime.config, guards.latest)
             self.transcript.note_finished(result if guards.has_ended else None)
             raise
@@ -147,21 +182,22 @@ class Turn:
 
 
 def _pending(messages: list[Any]) -> list[Any]:
-    """The calls of the last response that have no result."""
-    answered = set()
-    for one in reversed(messages):
-        if isinstance(one, AIMessage):
-            return [call for call in one.tool_calls if call["id"] not in answered]
-        if isinstance(one, ToolMessage):
-            answered.add(one.tool_call_id)
+    """Return the tool calls of the model's last response that have no result yet."""
+    answered_ids = set()
+    for message in reversed(messages):
+        if isinstance(message, AIMessage):
+            return [call for call in message.tool_calls if call["id"] not in answered_ids]
+        if isinstance(message, ToolMessage):
+            answered_ids.add(message.tool_call_id)
     return []
 
 
 current_turn: ContextVar[Turn | None] = ContextVar("osprotocol_langchain_turn", default=None)
+"""The turn whose node is executing, or None."""
 
 
 class _Node(Runnable[Any, Any]):
-    """Callbacks and traces do not see this wrapper."""
+    """Runs a node through `Turn.run_node` when it is awaited. Callbacks and traces do not see this wrapper."""
 
     def __init__(self, turn: Turn, name: str, node: Runnable[Any, Any]) -> None:
         self._turn, self._name, self._node = turn, name, node
@@ -175,46 +211,58 @@ class _Node(Runnable[Any, Any]):
 
 
 def turn_of(graph: Pregel) -> Turn | None:
-    """The turn for which `with_turn` has made a graph."""
+    """Return the turn of a graph that `with_turn` has made, or None for any other graph."""
     return vars(graph).get(_TURN)
 
 
 def with_turn(graph: Pregel, content: Any) -> Pregel:
-    """Return a copy of an agent for one call in a run; any other graph as it is. `content` is of its input."""
+    """Return a copy of an agent whose nodes and tool calls go through a new `Turn`.
+
+    A graph is returned unchanged unless it looks like an agent with middleware around its tool calls. `content` is a
+    summary of the call's input.
+    """
     tools = unmatched(graph.nodes["tools"].bound) if graph.nodes.keys() >= {"model", "tools"} else None
     if not isinstance(tools, ToolNode):
         return graph
     if _middleware_of(tools) is None:
         return graph
-    made, turn = copy.copy(graph), Turn(content, is_resumed=isinstance(graph.checkpointer, Scratch))
-    own = _through(turn, tools)
-    made.nodes = {
-        name: node.copy({"bound": _Node(turn, name, own if name == "tools" else unmatched(node.bound))})
+    # A graph has a `Scratch` if the user gave it no checkpointer. `graphs.py` then resumes it after an interrupt.
+    copied, turn = copy.copy(graph), Turn(content, is_resumed=isinstance(graph.checkpointer, Scratch))
+    wrapped_tools = _through(turn, tools)
+    copied.nodes = {
+        name: node.copy({"bound": _Node(turn, name, wrapped_tools if name == "tools" else unmatched(node.bound))})
         if name != START
         else node
         for name, node in graph.nodes.items()
     }
+    # `unmatched` has removed the wrappers that match answers to interrupts, so put them back on the outside.
     if graph.nodes["tools"].bound is not tools:
-        made.nodes = matching_nodes(made)
-    vars(made)[_TURN] = turn
+        copied.nodes = matching_nodes(copied)
+    vars(copied)[_TURN] = turn
     watch_embeddings()
-    return made
+    return copied
 
 
 def with_guards(durable: Any, tools: ToolNode) -> ToolNode:
-    """Return a copy of an agent's tools for one call that `run_graph` hands over. Its other nodes are steps."""
+    """Return a copy of an agent's tool node for one call that `run_graph` hands over to `Durable`.
+
+    The agent's other nodes are steps there, and need no wrapper. See `_langgraph/handover.py`.
+    """
     turn = Turn(None, is_resumed=True)
     turn.join(durable, stream=False)
     return _through(turn, tools)
 
 
 def _through(turn: Turn, tools: ToolNode) -> ToolNode:
-    own = copy.copy(tools)
-    own._awrap_tool_call = partial(turn.call_tool, _middleware_of(tools))
-    own.afunc = MethodType(tools.afunc.__func__, own)
-    return own
+    """Return a copy of a tool node whose calls go through `Turn.call_tool`."""
+    copied = copy.copy(tools)
+    copied._awrap_tool_call = partial(turn.call_tool, _middleware_of(tools))
+    # `afunc` is a method that is still bound to the original node, so bind it to the copy.
+    copied.afunc = MethodType(tools.afunc.__func__, copied)
+    return copied
 
 
 def _middleware_of(tools: ToolNode) -> Any:
+    """Return the chain of middleware around a node's tool calls, or None if there is none."""
     require_internal(hasattr(tools, "_awrap_tool_call"), "langgraph-prebuilt", "ToolNode._awrap_tool_call")
     return tools._awrap_tool_call

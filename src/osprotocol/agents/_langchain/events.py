@@ -1,4 +1,13 @@
-"""What a step tells LangChain's streams while it executes is stored with it, and told again on replay."""
+"""Stores the LangChain callback events of a step, and emits them again when the step is replayed.
+
+Workflow code can read an agent through ``astream`` or ``astream_events``, which LangChain feeds from callbacks such as
+``on_llm_new_token``. A replayed step does not call its model or tool, so the code would see other events than in the
+first pass. `model.py` and `tools.py` therefore execute a step inside `Events.recording`, store `Events.stored` with its
+outcome, and call `Events.replay` if it was replayed.
+
+A *listener* is a callback handler that collects data for the workflow's code: a stream, or a counter of tokens. In this
+file, a *run* is LangChain's term for one call of a model or a tool, and not a workflow run.
+"""
 
 from __future__ import annotations
 
@@ -24,14 +33,17 @@ _VALUES = GraphValues()
 
 
 class Events(BaseCallbackHandler):
-    """The events of one step.
+    """A callback handler that records the events of one step.
 
     Args:
         config: the callbacks, tags and metadata of the call that the step makes.
-        messages: what its model is asked, if it is the step of a model. They are not stored.
+        messages: the prompt, if this is the step of a model. It is not stored, because a replay has it too.
 
     Attributes:
-        stored: JSON, for `WithEffects`. It stays empty if no stream listens.
+        stored: the events as JSON, for the codec `WithEffects`, which also fills this list on replay. Each has a
+            ``kind``, ``data``, and the number of its ``run``. The list stays empty if there is no listener.
+        _number_by_run: the number of each run, which is the index of its first event. Run ids differ in each pass.
+        _manager: a callback manager that has only the listeners.
     """
 
     run_inline = True
@@ -48,17 +60,21 @@ class Events(BaseCallbackHandler):
 
     @property
     def has_listeners(self) -> bool:
-        """Whether a stream listens."""
+        """Whether any handler needs the events again on replay."""
         return bool(self._manager.handlers)
 
     @property
     def is_hidden(self) -> bool:
-        """Whether the call is kept from streams of messages."""
+        """Whether the call has LangGraph's tag that keeps it out of message streams."""
         return TAG_NOSTREAM in self._manager.tags
 
     @contextmanager
     def recording(self, expose: Callable[[], None]) -> Iterator[None]:
-        """Store the events of the calls that begin in the block. `expose` is that of `exposing`."""
+        """Record the events of the model and tool calls that begin in the block.
+
+        `expose` comes from `exposing` in `_hosted.py`. It is called if a stream will show the events to the workflow's
+        code before the step has ended.
+        """
         if any(map(_is_stream, self._manager.handlers)):
             expose()
         with setting(_recorder, self if self.has_listeners else None):
@@ -69,8 +85,10 @@ class Events(BaseCallbackHandler):
         self._start("model", run_id, name, None if self._messages else messages, kwargs)
 
     def on_tool_start(self, serialized: Any, input_str: str, *, run_id: UUID, **kwargs: Any) -> None:
-        given = {"inputs": kwargs.get("inputs"), "tool_call_id": kwargs.get("tool_call_id")}
-        self._start("tool", run_id, kwargs.get("name") or serialized["name"], {**given, "input_str": input_str}, kwargs)
+        tool_input = {"inputs": kwargs.get("inputs"), "tool_call_id": kwargs.get("tool_call_id")}
+        self._start(
+            "tool", run_id, kwargs.get("name") or serialized["name"], {**tool_input, "input_str": input_str}, kwargs
+        )
 
     def on_llm_new_token(self, token: Any, *, run_id: UUID, chunk: Any = None, **kwargs: Any) -> None:
         if isinstance(chunk, ChatGenerationChunk):
@@ -80,7 +98,9 @@ class Events(BaseCallbackHandler):
         self._add("protocol", run_id, event)
 
     def on_llm_end(self, response: LLMResult, *, run_id: UUID, **kwargs: Any) -> None:
-        if all(isinstance(one, ChatGeneration) for several in response.generations for one in several):
+        if all(
+            isinstance(generation, ChatGeneration) for generations in response.generations for generation in generations
+        ):
             self._add("answer", run_id, dump_result(response))
 
     def on_llm_error(self, error: BaseException, *, run_id: UUID, **kwargs: Any) -> None:
@@ -95,32 +115,38 @@ class Events(BaseCallbackHandler):
     def on_custom_event(self, name: str, data: Any, *, run_id: UUID, **kwargs: Any) -> None:
         self._add("custom", run_id, {"name": name, "data": data})
 
-    def _start(self, kind: str, run_id: UUID, name: str | None, given: Any, kwargs: dict[str, Any]) -> None:
+    def _start(self, kind: str, run_id: UUID, name: str | None, run_input: Any, kwargs: dict[str, Any]) -> None:
+        """Number a new run, and record its start. Only metadata that a replay would not inherit is stored."""
         self._number_by_run[run_id] = len(self.stored)
         inherited = self._manager.metadata
-        metadata = {key: one for key, one in (kwargs.get("metadata") or {}).items() if inherited.get(key) != one}
+        metadata = {key: value for key, value in (kwargs.get("metadata") or {}).items() if inherited.get(key) != value}
         parent = self._number_by_run.get(kwargs.get("parent_run_id"))  # type: ignore[arg-type]
-        start = {"name": name, "input": given, "tags": kwargs.get("tags"), "metadata": metadata, "parent": parent}
+        start = {"name": name, "input": run_input, "tags": kwargs.get("tags"), "metadata": metadata, "parent": parent}
         self._add(kind, run_id, start)
 
     def _add(self, kind: str, run_id: UUID, data: Any) -> None:
         add_event(self.stored, kind, data, run=self._number_by_run.get(run_id))
 
     async def replay(self, emit_delta: Callable[[Any], None] | None = None) -> None:
-        """Tell the streams what is stored. A tool's step gives the `emit_output_delta` of its runtime."""
-        runs: dict[int, Any] = {}
+        """Emit the stored events to the listeners.
+
+        For a tool's step, `emit_delta` is `ToolRuntime.emit_output_delta`. It gets the ``delta`` events, which
+        `tools.py` records.
+        """
+        run_by_number: dict[int, Any] = {}
         for event in self.stored if self.has_listeners else ():
             kind, number, data = event["kind"], event["run"], _VALUES.load(event["data"])
             if kind in ("model", "tool"):
-                runs[number] = await self._begin(kind, data, runs.get(data["parent"]))
+                run_by_number[number] = await self._begin(kind, data, run_by_number.get(data["parent"]))
             elif kind == "custom":
-                await self._manager.on_custom_event(**data, run_id=getattr(runs.get(number), "run_id", None))
+                await self._manager.on_custom_event(**data, run_id=getattr(run_by_number.get(number), "run_id", None))
             elif kind == "delta" and emit_delta is not None:
                 emit_delta(data)
-            elif number in runs:
-                await _tell(runs[number], kind, data)
+            elif number in run_by_number:
+                await _tell(run_by_number[number], kind, data)
 
     async def _begin(self, kind: str, start: dict[str, Any], parent: Any) -> Any:
+        """Emit the start of a model or tool run, and return LangChain's manager for that run's further events."""
         manager, name = self._manager.copy(), start["name"]
         if parent is not None:
             manager.parent_run_id = parent.run_id
@@ -133,6 +159,7 @@ class Events(BaseCallbackHandler):
 
 
 async def _tell(run: Any, kind: str, data: Any) -> None:
+    """Emit a stored event, other than a start, through the manager of its run."""
     match kind:
         case "chunk":
             await run.on_llm_new_token(data.content, chunk=ChatGenerationChunk(message=data))
@@ -148,21 +175,25 @@ async def _tell(run: Any, kind: str, data: Any) -> None:
             await run.on_tool_error(RuntimeError(data))
 
 
-def add_event(events: list[Any], kind: str, data: Any, **more: Any) -> None:
-    """Add an event as JSON. The step does not fail for one that cannot be stored."""
+def add_event(events: list[Any], kind: str, data: Any, **extra_fields: Any) -> None:
+    """Append an event to a list, as JSON. If its data cannot be stored, log that instead of failing the step."""
     try:
-        events.append({"kind": kind, "data": _VALUES.dump(data), **more})
+        events.append({"kind": kind, "data": _VALUES.dump(data), **extra_fields})
     except InvalidValueError as error:
         if (step := running_step()) is not None:
             step.log(f"a replay will not stream one {kind} event of LangChain: {error.problems[0][1]}")
 
 
 def _is_listener(handler: BaseCallbackHandler) -> bool:
-    """Whether a handler collects for the code that runs again. The others have effects, which must not repeat."""
+    """Return whether a handler collects data for workflow code. Other handlers have effects that must not repeat."""
     return _is_stream(handler) or isinstance(handler, UsageMetadataCallbackHandler)
 
 
 def _is_stream(handler: BaseCallbackHandler) -> bool:
+    """Return whether a handler feeds a stream.
+
+    LangChain recognizes such handlers by the method ``tap_output_aiter``. The LangSmith tracer has that method too.
+    """
     return hasattr(handler, "tap_output_aiter") and not isinstance(handler, LangChainTracer)
 
 
@@ -170,22 +201,25 @@ require_internal(hasattr(LogStreamCallbackHandler, "tap_output_aiter"), "langcha
 
 
 def dump_result(result: LLMResult) -> dict[str, Any]:
-    """What a model has answered, for `GraphValues`."""
+    """Return a model's result as a dict that `GraphValues` can store."""
     return {
-        "messages": [[one.message for one in several] for several in result.generations],
-        "generation_info": [[one.generation_info for one in several] for several in result.generations],
+        "messages": [[generation.message for generation in generations] for generations in result.generations],
+        "generation_info": [
+            [generation.generation_info for generation in generations] for generations in result.generations
+        ],
         "llm_output": result.llm_output,
     }
 
 
 def load_result(data: dict[str, Any]) -> LLMResult:
-    """The answer that `dump_result` has written."""
+    """Rebuild a model's result from the dict that `dump_result` has returned."""
     generations = [
-        [ChatGeneration(message=one, generation_info=info) for one, info in zip(messages, infos, strict=True)]
+        [ChatGeneration(message=message, generation_info=info) for message, info in zip(messages, infos, strict=True)]
         for messages, infos in zip(data["messages"], data["generation_info"], strict=True)
     ]
     return LLMResult(generations=generations, llm_output=data["llm_output"])
 
 
+# LangChain adds the handler in a registered variable to every call that begins while the variable is set.
 _recorder: ContextVar[Events | None] = ContextVar("osprotocol_langchain_recorder", default=None)
 register_configure_hook(_recorder, inheritable=False)

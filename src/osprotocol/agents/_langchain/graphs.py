@@ -1,8 +1,12 @@
-"""Gives a graph that hosted code calls a checkpointer and a store whose calls are steps.
+"""Makes a graph's use of its checkpointer and its store durable when hosted code calls the graph.
 
-LangGraph reads the thread and writes the input to it before any middleware runs, and has no hook there. So `install`
-wraps the public methods of its graphs. Everywhere but in hosted code, they do what they did. The user's graph stays as
-it is: the call runs on a copy.
+LangGraph reads the *thread*, which is the conversation saved in the checkpointer, and writes the input to it before any
+middleware runs. A replay would thus see a changed thread and add the input again. There is no hook at that point, so
+`install` patches the public methods of `Pregel`, the base class of all graphs. Outside runs, they work as before.
+
+In hosted code, each call runs on a copy of the user's graph (`_GraphCall`). The copy's checkpointer is a `Thread`,
+which reads and writes the user's checkpointer in steps. If the user has none, it is a `Scratch`, which lives in memory,
+so that the run can ask people about an interrupt and then resume the graph.
 """
 
 from __future__ import annotations
@@ -38,12 +42,12 @@ from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.workflow import OwnCode, running
 
 FROM_GRAPH = "osprotocol_from_graph"
-"""The attribute of an interrupt that a graph in a step has raised."""
+"""An attribute of a `GraphInterrupt` that is true if a graph inside a step has raised it. `tools.py` reads it."""
 
 
 @cache
 def install() -> None:
-    """Wrap the methods, once."""
+    """Patch the methods of `Pregel`. Further calls do nothing."""
     wrappers = {"ainvoke": _invoking, "astream": _streaming, "abulk_update_state": _updating, "update_state": _blocking}
     wrappers |= {"aget_state": _reading, "aget_state_history": _listing}
     for name, wrap in (wrappers | {"get_state": _blocking, "get_state_history": _blocking}).items():
@@ -54,14 +58,20 @@ def install() -> None:
 class _GraphCall:
     """One call of a graph in hosted code.
 
+    To execute the graph, call `prepared`, then run `graph` with `options`, and then call `ended`. Repeat the last two
+    while `ended` returns an input.
+
     Attributes:
-        graph: the copy on which it runs.
-        thread: stands for the user's checkpointer.
+        graph: the copy on which the call runs.
+        thread: the stand-in for the user's checkpointer. It is None if there is no checkpointer, or if release 0.1,
+            which used the checkpointer directly, began the `ctx.host`.
+        _scratch: the temporary checkpointer of a graph that has none; otherwise None.
+        _rounds: how many times the graph has stopped at interrupts.
     """
 
-    def __init__(self, graph: Pregel, config: Any, given: Any = None) -> None:
+    def __init__(self, graph: Pregel, config: Any, graph_input: Any = None) -> None:
         self._config = config
-        self._content = content_of_input(given)
+        self._content = content_of_input(graph_input)
         self._rounds = 0
         self._scratch = Scratch() if graph.checkpointer is None else None
         self.thread: Thread | None = None
@@ -72,28 +82,42 @@ class _GraphCall:
         self.graph = with_turn(self.graph, self._content)
         self.graph.__dict__[_IS_COPY] = True
 
-    def options(self, given: dict[str, Any]) -> dict[str, Any]:
-        """The config and the options for the graph. One without a checkpointer needs a checkpoint only at its end."""
-        if self._scratch is None:
-            return {**given, "config": self._config}
-        config = self._config or {}
-        place = {"checkpoint_ns": "", **(config.get("configurable") or {})}  # a checkpointer requires one such key
-        return {**given, "config": {**config, "configurable": place}, "durability": "exit"}
+    def options(self, user_options: dict[str, Any]) -> dict[str, Any]:
+        """Return the keyword arguments for running the copy: the user's options and the config.
 
-    async def prepared(self, given: Any) -> Any:
-        """The input. Its messages get ids that each pass agrees on, since the thread will know them by these."""
+        With a `Scratch`, LangGraph is told to write a checkpoint only when the graph stops.
+        """
+        if self._scratch is None:
+            return {**user_options, "config": self._config}
+        config = self._config or {}
+        # With a checkpointer, LangGraph rejects an empty ``configurable``, so add a harmless key.
+        configurable = {"checkpoint_ns": "", **(config.get("configurable") or {})}
+        return {**user_options, "config": {**config, "configurable": configurable}, "durability": "exit"}
+
+    async def prepared(self, graph_input: Any) -> Any:
+        """Read the thread, and return the input for the copy.
+
+        The input's messages get ids that are the same in every pass, because the thread will know them by those ids.
+        """
         if self.thread is None:
-            return given
-        place = _configurable_of(self.graph, self._config)
-        if "thread_id" in place:  # else LangGraph says what is missing
-            await self.thread.aget_tuple({"configurable": {**place, "thread_id": str(place["thread_id"])}})
-            given = with_input_ids(given, message_keys(self.graph), str(self.thread.id))
+            return graph_input
+        configurable = _configurable_of(self.graph, self._config)
+        if "thread_id" in configurable:  # Without an id, LangGraph raises its own error later.
+            await self.thread.aget_tuple(
+                {"configurable": {**configurable, "thread_id": str(configurable["thread_id"])}}
+            )
+            graph_input = with_input_ids(graph_input, message_keys(self.graph), str(self.thread.id))
+        # A thread has stopped at interrupts, so each answer must be matched to its question.
         if self.thread.questions:
             self.graph.nodes = matching_nodes(self.graph)
-        return self.thread.resuming(given)
+        return self.thread.resuming(graph_input)
 
     async def ended(self) -> Command[Any] | None:
-        """The graph has returned. Gives the input with which it continues, if people have answered its interrupts."""
+        """Handle the graph's return. Return the input with which to resume it, or None if the call is over.
+
+        Without a checkpointer of the user's, people are asked about any interrupts. With one, the thread is saved, and
+        resuming is left to the user's code.
+        """
         if self._scratch is not None and (interrupts := self._scratch.take_interrupts()):
             self._rounds += 1
             if not is_old_journal():
@@ -109,49 +133,68 @@ class _GraphCall:
         return None
 
     async def save(self, *, has_failed: bool = False) -> str | None:
-        """Write the thread. Returns the id of its last checkpoint."""
+        """Write the new checkpoints to the user's checkpointer, and return the last one's id, or None if none."""
         return None if self.thread is None else await self.thread.save(has_failed=has_failed)
 
 
 _IS_COPY = "_osprotocol_copy"
+"""The attribute that marks the copy in a `_GraphCall`, so that the patched methods do not copy it again."""
 
 
 def _applies(graph: Pregel, config: Any) -> bool:
-    """Whether hosted code calls a graph of the user that does not get its checkpointer from another one."""
+    """Return whether a call of a graph needs a `_GraphCall`.
+
+    It does if hosted code calls a user's graph that has not been prepared yet, and that does not inherit the
+    checkpointer of an enclosing graph.
+    """
     if not is_hosted() or _IS_COPY in graph.__dict__ or isinstance(graph.checkpointer, OwnSaver | Thread):
         return False
-    place = _configurable_of(graph, config)
-    is_nested = CONFIG_KEY_CHECKPOINTER in ensure_config()["configurable"] and not place.get("thread_id")
-    return not is_nested and CONFIG_KEY_CHECKPOINTER not in place
+    configurable = _configurable_of(graph, config)
+    # `ensure_config` returns the config of the enclosing node, if any. A graph with its own thread id is independent of
+    # it.
+    is_nested = CONFIG_KEY_CHECKPOINTER in ensure_config()["configurable"] and not configurable.get("thread_id")
+    return not is_nested and CONFIG_KEY_CHECKPOINTER not in configurable
 
 
 def _configurable_of(graph: Pregel, config: Any) -> dict[str, Any]:
+    """Return the ``configurable`` of a graph's own config, overridden by that of the call."""
     return {
-        key: one for part in (graph.config, config) for key, one in ((part or {}).get("configurable") or {}).items()
+        key: value
+        for source in (graph.config, config)
+        for key, value in ((source or {}).get("configurable") or {}).items()
     }
 
 
 def deltas_of(graph: Pregel) -> list[str]:
-    """The names of a graph's delta channels, for `Thread`."""
+    """Return the names of a graph's delta channels, whose values LangGraph rebuilds from earlier writes.
+
+    Raises:
+        WorkflowDefinitionError: the graph has a kind of channel that `Thread` cannot store.
+    """
     for name, channel in graph.channels.items():
-        if type(channel).__name__ == "TranscriptChannel":  # it has no public interface
+        if type(channel).__name__ == "TranscriptChannel":  # This class has no public interface.
             advice = "use add_messages or a DeltaChannel"
             raise WorkflowDefinitionError(name, f"is a TranscriptChannel, whose thread a run cannot store; {advice}")
     return [name for name, channel in graph.channels.items() if isinstance(channel, DeltaChannel)]
 
 
-def content_of_input(given: Any) -> Any:
-    """What a call of a graph is about, without the random ids of its messages."""
-    if isinstance(given, BaseMessage):
-        return content_of([given])
-    if isinstance(given, dict):
-        return {str(key): content_of_input(one) for key, one in given.items()}
-    if isinstance(given, list | tuple):
-        return list(map(content_of_input, given))
-    return given if isinstance(given, str | int | float) else None
+def content_of_input(value: Any) -> Any:
+    """Return a JSON summary of a graph's input, by which a replay distinguishes concurrent calls.
+
+    The random ids of messages are left out, and unknown objects become None.
+    """
+    if isinstance(value, BaseMessage):
+        return content_of([value])
+    if isinstance(value, dict):
+        return {str(key): content_of_input(item) for key, item in value.items()}
+    if isinstance(value, list | tuple):
+        return list(map(content_of_input, value))
+    return value if isinstance(value, str | int | float) else None
 
 
 def _invoking(invoke: Callable[..., Any]) -> Callable[..., Any]:
+    """Return the replacement for `Pregel.ainvoke`."""
+
     @wraps(invoke)
     async def ainvoke(self: Pregel, input: Any, config: Any = None, **options: Any) -> Any:
         if not _applies(self, config):
@@ -161,40 +204,47 @@ def _invoking(invoke: Callable[..., Any]) -> Callable[..., Any]:
                 setattr(stop, FROM_GRAPH, running_step() is not None)
                 raise
         call = _GraphCall(self, config, input)
-        given = await call.prepared(input)
+        next_input = await call.prepared(input)
         while True:
             try:
-                result = await invoke(call.graph, given, **call.options(options))
+                result = await invoke(call.graph, next_input, **call.options(options))
             except asyncio.CancelledError:
                 await save_stopped(call.graph)
                 raise
             except Exception:
                 await call.save(has_failed=True)
                 raise
-            if (given := await call.ended()) is None:
+            if (next_input := await call.ended()) is None:
                 return result
 
     return ainvoke
 
 
 def _streaming(stream: Callable[..., Any]) -> Callable[..., Any]:
+    """Return the replacement for `Pregel.astream`, which LangGraph's `ainvoke` calls too."""
+
     async def chunks(graph: Pregel, input: Any, config: Any, options: dict[str, Any]) -> AsyncIterator[Any]:
+        """Stream a call on a copy of the graph, resume it after interrupts, and save its thread."""
         call = _GraphCall(graph, config, input)
-        given, thread = await call.prepared(input), call.thread
+        next_input, thread = await call.prepared(input), call.thread
         while True:
             try:
-                async with aclosing(in_turn(call.graph, given, **call.options(options))) as source:
+                async with aclosing(in_turn(call.graph, next_input, **call.options(options))) as source:
                     async for chunk in source:
                         if thread is not None:
+                            # While the code holds a chunk, it may read the thread, or never ask for the next chunk.
                             thread.suspend()
                         try:
                             yield chunk
                         except GeneratorExit:
+                            # Closing the source cancels its steps. First let those finish whose output the code has
+                            # seen.
                             await wait_for_exposed()
                             raise
                         if thread is not None:
                             thread.proceed()
-            except GeneratorExit:  # this may be long after the code went on, so it can be no step
+            except GeneratorExit:
+                # An abandoned stream may be closed long after the code has moved on, so this write cannot be a step.
                 if thread is not None:
                     await thread.write_unfinished()
                 raise
@@ -204,10 +254,11 @@ def _streaming(stream: Callable[..., Any]) -> Callable[..., Any]:
             except Exception:
                 await call.save(has_failed=True)
                 raise
-            if (given := await call.ended()) is None:
+            if (next_input := await call.ended()) is None:
                 return
 
     async def in_turn(graph: Pregel, input: Any, config: Any, **options: Any) -> AsyncGenerator[Any]:
+        """Call the original `astream`, inside a `Turn` (`agents.py`) if the graph is an agent."""
         graph = graph if turn_of(graph) else with_turn(graph, content_of_input(input))
         with turn.ending() if (turn := turn_of(graph)) else nullcontext():
             async with aclosing(stream(graph, input, config, **options)) as source:
@@ -228,6 +279,10 @@ def _streaming(stream: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _with_thread(graph: Pregel, config: Any) -> _GraphCall | None:
+    """Return a `_GraphCall` for a direct access to a graph's thread, or None if the graph is to be used as it is.
+
+    An access from workflow code outside `ctx.host` causes a warning.
+    """
     has_thread = isinstance(graph.checkpointer, BaseCheckpointSaver)
     if has_thread and isinstance(running.get(), OwnCode) and not is_hosted():
         _warn_of_access()
@@ -235,6 +290,8 @@ def _with_thread(graph: Pregel, config: Any) -> _GraphCall | None:
 
 
 def _reading(read: Callable[..., Any]) -> Callable[..., Any]:
+    """Return the replacement for `Pregel.aget_state`."""
+
     @wraps(read)
     async def aget_state(self: Pregel, config: Any, **options: Any) -> Any:
         call = _with_thread(self, config)
@@ -244,6 +301,8 @@ def _reading(read: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _listing(read: Callable[..., Any]) -> Callable[..., Any]:
+    """Return the replacement for `Pregel.aget_state_history`."""
+
     @wraps(read)
     async def aget_state_history(self: Pregel, config: Any, **options: Any) -> AsyncIterator[Any]:
         call = _with_thread(self, config)
@@ -254,18 +313,23 @@ def _listing(read: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _updating(update: Callable[..., Any]) -> Callable[..., Any]:
+    """Return the replacement for `Pregel.abulk_update_state`, which `aupdate_state` calls too."""
+
     @wraps(update)
     async def abulk_update_state(self: Pregel, config: Any, *args: Any, **options: Any) -> Any:
         call = _with_thread(self, config)
         saved = await update(self if call is None else call.graph, config, *args, **options)
         if call is None or (id := await call.save()) is None:
             return saved
+        # A replay generates a new checkpoint id, so return the id that was really saved.
         return {**saved, "configurable": {**saved["configurable"], "checkpoint_id": id}}
 
     return abulk_update_state
 
 
 def _blocking(method: Callable[..., Any]) -> Callable[..., Any]:
+    """Return the replacement for a synchronous method, which cannot make steps, and so only warns in workflow code."""
+
     @wraps(method)
     def warning(self: Pregel, *args: Any, **options: Any) -> Any:
         if isinstance(running.get(), OwnCode) and not isinstance(self.checkpointer, OwnSaver):

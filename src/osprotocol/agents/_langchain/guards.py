@@ -1,4 +1,13 @@
-"""A tool call on its way through LangChain's middleware, before and after `Durable`."""
+"""Supervises a tool call on its way through the middleware of a LangChain agent.
+
+The order is `ToolGuards.pass_through`, which `agents.py` calls, then the outer middleware, `Durable`, any inner
+middleware, `ToolGuards.execute`, and the tool. `Durable` applies the policy, and makes each *try* of the call a step.
+The base class in `agents/_guards.py` records what the outer middleware (the *guards*) does, so that a replay yields the
+same result.
+
+This module also fails the run if middleware would get around the policy: inner middleware by changing a call after its
+check, or outer middleware by running the tool itself.
+"""
 
 from __future__ import annotations
 
@@ -26,13 +35,13 @@ _VALUES = GraphValues()
 
 
 class ToolGuards(Guards):
-    """The middleware around a call.
+    """One passage of a tool call through LangChain's middleware.
 
     Args:
-        record: of the call.
-        request: as the `ToolNode` has made it.
-        execute: runs the tool, below all middleware.
-        durable: the agent's `Durable`, if it is known by now.
+        record: the record of the call.
+        request: the request as ``ToolNode`` has made it, before any middleware.
+        execute: runs the tool, without middleware.
+        durable: the agent's `Durable`, or None if it has not been called yet. It sets the attribute when it is.
     """
 
     jumps = (GraphBubbleUp,)
@@ -48,30 +57,41 @@ class ToolGuards(Guards):
         return _VALUES.load(data)
 
     async def pass_through(self, middleware: Callable[..., Any]) -> Any:
-        """Return the result of the call as the model is to get it."""
+        """Run the call through the chain of middleware, and return the result that the model is to get."""
         with setting(tool_guards, self), setting(allowed, None), setting(_bypass, _Bypass(self)):
             return await self.run(lambda: middleware(self._request, self.execute))
 
     async def execute(self, request: Any) -> Any:
-        """Run the tool, unless middleware after `Durable` has made it a call that the policy has not seen."""
-        call, seen = request.tool_call, allowed.get()
-        if (reason := objection.get()) is not None and running_step():  # a further attempt of a step that had begun
+        """Run the tool. This is the handler that the innermost middleware calls.
+
+        If inner middleware has switched to another tool, or has changed the arguments of a call that people have not
+        approved, the policy must allow the new call outright.
+        """
+        call, checked = request.tool_call, allowed.get()
+        # The guards block the call on replay, but its step had already begun and is being executed again.
+        if (reason := objection.get()) is not None and running_step():
             warn_of_objection(self.tool)
             return refusal(request, reason)
-        if request.tool is not None and seen is not None:
-            names = {call["name"], request.tool.name} - seen.names
-            for name in names or ([] if seen.is_approved or call["args"] == seen.arguments else [call["name"]]):
+        if request.tool is not None and checked is not None:
+            unchecked_names = {call["name"], request.tool.name} - checked.names
+            for name in unchecked_names or (
+                [] if checked.is_approved or call["args"] == checked.arguments else [call["name"]]
+            ):
                 self.require_allowed(name, call["args"], "put Durable last in the list of middleware")
         return await self._execute(request)
 
     def require_allowed(self, tool: str, arguments: Any, advice: str) -> None:
-        """Fail the run unless the policy simply allows a call."""
+        """Fail the run unless the policy's rule for a call is `Allow`. `advice` ends the error's message."""
         if self.durable is not None and not isinstance(rule_for(self.durable._rules, tool, arguments), Allow):
             error = WorkflowDefinitionError(tool, f"would run without the decision that the policy requires; {advice}")
-            this_run().fail(error)  # middleware makes texts of errors
+            this_run().fail(error)  # A plain raise would not do, because middleware may turn it into a message.
 
     def stops(self, execution: Callable[[], Sequence[PastOperation]]) -> bool:
-        """Whether a try must not begin, because the guards have blocked it on this replay or an earlier one."""
+        """Return whether a try must not begin, because the guards have blocked it in this replay or an earlier one.
+
+        If so, the reason is in the record's field ``blocked``. `execution` returns the journal's records of the try. A
+        try that has any has already begun, and is not stopped here.
+        """
         if (objection.get() is None and "blocked" not in self.record.fields) or execution():
             return False
         self.record.fields.setdefault("blocked", objection.get())
@@ -79,13 +99,24 @@ class ToolGuards(Guards):
         return True
 
     async def replay(self, label: str, answer: Any) -> None:
+        """Replay a try that the guards have skipped, by calling `Durable` directly with the original request.
+
+        `objection` is set meanwhile, so that the tool is not executed. A try whose request middleware had changed
+        cannot be rebuilt, and is left out.
+        """
         if self.durable is not None and label == label_of(self._request):
-            with setting(objection, next((str(one.text) for one in messages_in(answer)), BLOCKED)):
+            with setting(objection, next((str(message.text) for message in messages_in(answer)), BLOCKED)):
                 await self.durable.awrap_tool_call(self._request, self.execute)
 
 
 class Allowed(NamedTuple):
-    """The call that `Durable` has let through: the names of its tool, its arguments, and whether people decided."""
+    """A tool call in the form in which `Durable` has let it through.
+
+    Attributes:
+        names: the tool's name in the call, and that of the tool object, which may differ.
+        arguments: the arguments that the policy has seen.
+        is_approved: whether people have decided about the call.
+    """
 
     names: set[str]
     arguments: Any
@@ -93,8 +124,9 @@ class Allowed(NamedTuple):
 
 
 class _Bypass(BaseCallbackHandler):
-    """Stops middleware before `Durable` that runs the tool itself."""
+    """A callback handler that checks the policy if outer middleware runs the tool itself, without `Durable`."""
 
+    # LangChain ignores a handler's errors unless `raise_error` is set. `run_inline` keeps it in the caller's thread.
     raise_error = run_inline = ignore_chain = ignore_llm = ignore_chat_model = True
 
     def __init__(self, guards: ToolGuards) -> None:
@@ -107,17 +139,20 @@ class _Bypass(BaseCallbackHandler):
 
 
 tool_guards: ContextVar[ToolGuards | None] = ContextVar("osprotocol_langchain_guards", default=None)
+"""The guards of the current tool call, through which `Durable` makes its tries."""
 allowed: ContextVar[Allowed | None] = ContextVar("osprotocol_langchain_allowed", default=None)
+"""The current call as `Durable` has let it through; None while the outer middleware runs."""
 _bypass: ContextVar[_Bypass | None] = ContextVar("osprotocol_langchain_bypass", default=None)
+# LangChain adds the handler in a registered variable to every call that begins while the variable is set.
 register_configure_hook(_bypass, inheritable=False)
 
 
 def label_of(request: Any) -> str:
-    """Identify a try without its arguments, to which middleware may have added a secret."""
+    """Return a digest that identifies a try. The arguments are not stored, because middleware may add secrets."""
     return digest_of([request.tool_call["name"], request.tool_call["args"]])
 
 
 def refusal(request: Any, reason: str) -> ToolMessage:
-    """The result of a call that was not executed."""
+    """Return the error message that the model gets for a call that was not executed."""
     call = request.tool_call
     return ToolMessage(reason, tool_call_id=call["id"], name=call["name"], status="error")

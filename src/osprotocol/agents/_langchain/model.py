@@ -1,4 +1,10 @@
-"""`durable_model`: a chat model of LangChain whose calls are steps."""
+"""Implements `durable_model`, which makes the calls of a LangChain chat model steps.
+
+Other code inspects the class and the fields of a model, so a wrapper object would not do. `with_steps` instead copies
+the model into a generated subclass with the mixin `_InSteps`. In hosted code, the mixin's `agenerate` and `astream` run
+the original method as a step, through `_in_step`. Inside another step, they call it directly, and only report its cost
+and stream its text. `Durable` does this to its agent's model for each request.
+"""
 
 from __future__ import annotations
 
@@ -39,9 +45,11 @@ from osprotocol.errors import InvalidOptionError, WorkflowDefinitionError
 
 Model = TypeVar("Model", bound=Runnable[Any, Any])
 _OPTIONS = "_osprotocol"
+"""The key in a durable model's ``__dict__`` that holds its options, as the pair (`stream`, step settings)."""
+# How much `content_of` keeps at each end of a conversation, and at each end of a message.
 _END_MESSAGES, _END_CHARACTERS = 2, 2_000
 _is_prompted: ContextVar[bool] = ContextVar("osprotocol_langchain_is_prompted", default=False)
-"""Whether `agenerate` is called through `agenerate_prompt`. Only those calls were steps in earlier releases."""
+"""Old releases only: whether `agenerate` is called through `agenerate_prompt`. In 0.1, only those calls were steps."""
 
 
 def durable_model(model: Model, *, stream: Stream = False, **settings: Unpack[StepSettings]) -> Model:
@@ -61,38 +69,48 @@ def durable_model(model: Model, *, stream: Stream = False, **settings: Unpack[St
     Raises:
         InvalidOptionError: `model` is not a chat model.
     """
-    made: Model = with_steps(model, stream, settings)
-    if made is model:
+    durable: Model = with_steps(model, stream, settings)
+    if durable is model:
         advice = "to choose one for each call, use a wrap_model_call middleware before Durable"
         raise InvalidOptionError("model", f"must be a chat model, not {model!r:.60}; {advice}")
-    return made
+    return durable
 
 
-def with_steps(part: Any, stream: Stream, settings: StepSettings) -> Any:
-    """A copy of a runnable in which all chat models are durable; the same object if it has none."""
-    if isinstance(part, BaseChatModel):
-        streamed, earlier = part.__dict__.get(_OPTIONS, (False, {}))
-        kind: Any = type(part)
-        made = object.__new__(kind if isinstance(part, _InSteps) else _in_steps(kind))
-        BaseChatModel.__setstate__(made, BaseChatModel.__getstate__(part.model_copy()))
-        made.__dict__[_OPTIONS] = (stream or streamed, earlier | settings)
-        return made
-    if isinstance(part, RunnableSerializable):
-        changed = _changed(dict(part).items(), stream, settings)
-        return part.model_copy(update=changed) if changed else part
-    if isinstance(part, dict) and (changed := _changed(part.items(), stream, settings)):
-        return part | changed
-    if isinstance(part, list | tuple) and (changed := _changed(enumerate(part), stream, settings)):
-        return [changed.get(index, one) for index, one in enumerate(part)]
-    return part
+def with_steps(value: Any, stream: Stream, settings: StepSettings) -> Any:
+    """Return a copy of a runnable in which all chat models are durable, or the same object if it has none.
+
+    The search descends into the fields of runnables, and into dicts, lists and tuples. It thus finds the models behind
+    ``bind_tools``, ``with_retry`` or ``with_fallbacks``.
+    """
+    if isinstance(value, BaseChatModel):
+        earlier_stream, earlier_settings = value.__dict__.get(_OPTIONS, (False, {}))
+        model_class: Any = type(value)
+        # Move the state of a copy into the subclass, without running the model's constructor and validators.
+        durable = object.__new__(model_class if isinstance(value, _InSteps) else _in_steps(model_class))
+        BaseChatModel.__setstate__(durable, BaseChatModel.__getstate__(value.model_copy()))
+        durable.__dict__[_OPTIONS] = (stream or earlier_stream, earlier_settings | settings)
+        return durable
+    if isinstance(value, RunnableSerializable):
+        changed = _changed(dict(value).items(), stream, settings)
+        return value.model_copy(update=changed) if changed else value
+    if isinstance(value, dict) and (changed := _changed(value.items(), stream, settings)):
+        return value | changed
+    if isinstance(value, list | tuple) and (changed := _changed(enumerate(value), stream, settings)):
+        return [changed.get(index, item) for index, item in enumerate(value)]
+    return value
 
 
-def _changed(parts: Iterable[tuple[Any, Any]], stream: Stream, settings: StepSettings) -> dict[Any, Any]:
-    return {key: made for key, one in parts if (made := with_steps(one, stream, settings)) is not one}
+def _changed(items: Iterable[tuple[Any, Any]], stream: Stream, settings: StepSettings) -> dict[Any, Any]:
+    """Apply `with_steps` to pairs of key and value, and return only the values that it has replaced, by key."""
+    return {key: durable for key, value in items if (durable := with_steps(value, stream, settings)) is not value}
 
 
 class _InSteps:
-    """Part of the type of a durable model, which still is one of its own type: other code looks at it."""
+    """The mixin that makes a model's asynchronous calls steps. It precedes the model's own class in the bases.
+
+    LangChain's ``ainvoke`` goes through `agenerate_prompt` to `agenerate`, and ``invoke`` reaches `generate`.
+    Synchronous calls are rejected in workflow code.
+    """
 
     __slots__ = ()
 
@@ -121,54 +139,62 @@ class _InSteps:
         async def answer() -> dict[str, Any]:
             return dump_result(await ask())
 
-        # The text of a request may differ on replay, for example by a date. What it answers does not.
+        # The prompt may differ on replay, for example by a date. So the step is identified by the tool calls whose
+        # results the prompt delivers.
         name, call = step_name_of(kwargs.get("metadata"), "model"), list(map(_answered, messages))
         if workflow_context() is None or (is_old_journal() and not _is_prompted.get()):
             return await ask()
         events = Events({**kwargs, "callbacks": callbacks}, messages)
-        found = await _in_step(self, name, call, answer, messages, events)
-        if isinstance(found, dict) and "generation_info" in found:
-            return load_result(found)
-        if not isinstance(found, list):  # a person said what the interrupted model answered
-            found = [[AIMessage(str(found))]]
-        # Earlier releases stored the messages alone.
-        return LLMResult(generations=[[ChatGeneration(message=one) for one in several] for several in found])
+        stored = await _in_step(self, name, call, answer, messages, events)
+        if isinstance(stored, dict) and "generation_info" in stored:
+            return load_result(stored)
+        if not isinstance(stored, list):  # A person has supplied the result of an interrupted step.
+            stored = [[AIMessage(str(stored))]]
+        # Old releases stored only the messages, as one list per prompt.
+        return LLMResult(
+            generations=[[ChatGeneration(message=message) for message in candidates] for candidates in stored]
+        )
 
     async def astream(self, input: Any, config: Any = None, **kwargs: Any) -> AsyncIterator[AIMessageChunk]:
         stream = super().astream  # type: ignore[misc]
 
         async def chunks(config: Any) -> AsyncIterator[AIMessageChunk]:
             async with aclosing(stream(input, config, **kwargs)) as source:
-                with _observed(self):  # not around a yield, where it would stay in the context of the caller
+                # Wrap only the first read, in which the call begins. Around a yield, the context variables would leak
+                # to the caller.
+                with _observed(self):
                     chunk = await anext(source, None)
                 while chunk is not None:
                     yield chunk
                     chunk = await anext(source, None)
 
         async def answer() -> dict[str, Any]:
-            # `astream_events` would wait for the chunks of the run that it has named, and miss its tokens.
-            own = {**known, "run_id": None} if events.has_listeners else config
-            return {"chunks": [chunk async for chunk in chunks(own)]}
+            # Drop the id of LangChain's run. Otherwise `astream_events` would wait for that run's chunks, and miss its
+            # tokens.
+            step_config = {**full_config, "run_id": None} if events.has_listeners else config
+            return {"chunks": [chunk async for chunk in chunks(step_config)]}
 
-        if workflow_context() is None or is_old_journal():  # earlier releases made no step of it
+        if workflow_context() is None or is_old_journal():  # Release 0.1 made no step of a stream.
             async with aclosing(chunks(config)) as live:  # type: ignore[type-var]
                 async for chunk in live:
                     yield chunk
             return
-        known, messages = ensure_config(config), _messages_of(input)
-        name, call = step_name_of(known["metadata"], "model"), {"stream": _answered(messages)}
-        events = Events(known, [messages])
-        # The code gets only what is stored: the chunks of an attempt that fails would not be there on replay.
-        found = await _in_step(self, name, call, answer, [messages], events)
-        is_stored = isinstance(found, dict) and "chunks" in found  # else a person said it
-        for chunk in found["chunks"] if is_stored else [AIMessageChunk(str(found))]:
+        full_config, messages = ensure_config(config), _messages_of(input)
+        name, call = step_name_of(full_config["metadata"], "model"), {"stream": _answered(messages)}
+        events = Events(full_config, [messages])
+        # Yield the chunks only after the step has ended, because those of a failed try would be missing on replay.
+        stored = await _in_step(self, name, call, answer, [messages], events)
+        is_stored = isinstance(stored, dict) and "chunks" in stored  # Otherwise a person has supplied the result.
+        for chunk in stored["chunks"] if is_stored else [AIMessageChunk(str(stored))]:
             yield chunk
 
     def astream_events(self, input: Any, config: Any = None, *, version: str = "v2", **kwargs: Any) -> Any:
         if version != "v3" or workflow_context() is None or is_old_journal():
             return super().astream_events(input, config, version=version, **kwargs)  # type: ignore[misc]
 
-        async def played() -> Any:  # this version calls neither `astream` nor `agenerate`
+        # Version 3 calls neither `astream` nor `agenerate`. So get the chunks through a step, and let a stand-in model
+        # turn them into events.
+        async def played() -> Any:
             chunks = [chunk async for chunk in self.astream(input, config, **kwargs)]
             quiet = {"callbacks": [], "metadata": {STORED: True}}
             return await _Player(chunks=chunks).astream_events(input, quiet, version=version)
@@ -177,7 +203,7 @@ class _InSteps:
 
 
 class _Player(BaseChatModel):
-    """Streams an answer that is stored."""
+    """A stand-in model that plays back stored chunks."""
 
     chunks: list[Any]
 
@@ -186,7 +212,7 @@ class _Player(BaseChatModel):
         return "stored"
 
     def _generate(self, *args: Any, **kwargs: Any) -> ChatResult:
-        return generate_from_stream(ChatGenerationChunk(message=one) for one in self.chunks)
+        return generate_from_stream(ChatGenerationChunk(message=chunk) for chunk in self.chunks)
 
     async def _astream(self, *args: Any, **kwargs: Any) -> AsyncIterator[ChatGenerationChunk]:
         for chunk in self.chunks:
@@ -196,6 +222,19 @@ class _Player(BaseChatModel):
 async def _in_step(
     model: Any, name: str, call: Any, ask: Callable[[], Awaitable[Any]], messages: list[Any], events: Events
 ) -> Any:
+    """Execute or replay a model's call as a step, and return the step's result.
+
+    After a replay, the stored callback events are emitted, and the transcript (`agents/_transcript.py`) is informed of
+    what an earlier pass has streamed.
+
+    Args:
+        model: the durable model.
+        name: the name of the step.
+        call: JSON data that identifies the call; see `as_step`.
+        ask: calls the model, and returns what is to be stored.
+        messages: the prompts, each a list of messages.
+        events: records the callback events of the call.
+    """
     is_replayed = True
 
     async def body() -> Any:
@@ -206,11 +245,12 @@ async def _in_step(
 
     model_name = getattr(model, "model_name", None) or getattr(model, "model", None)
     content = [str(model_name), *map(content_of, messages)]
-    node = _node_sender(model)
-    recorded = None if node is None else record_of(name, call, content)
+    agent_sender = _node_sender(model)
+    # Look the record up first, because the lookup is for the next step of this task.
+    recorded = None if agent_sender is None else record_of(name, call, content)
     try:
         with exposing() as expose:
-            found = await as_step(
+            stored = await as_step(
                 name,
                 call,
                 body,
@@ -225,15 +265,18 @@ async def _in_step(
         raise
     if is_replayed:
         await events.replay()
-        if node is not None and recorded is not None:
-            draft = node.transcript.replayed(recorded, node.drafts)
-            if isinstance(found, dict) and "generation_info" in found and not events.is_hidden:
-                draft.assume(said_in(load_result(found).generations[0][0].message))
-    return found
+        if agent_sender is not None and recorded is not None:
+            draft = agent_sender.transcript.replayed(recorded, agent_sender.drafts)
+            if isinstance(stored, dict) and "generation_info" in stored and not events.is_hidden:
+                draft.assume(said_in(load_result(stored).generations[0][0].message))
+    return stored
 
 
 def _node_sender(model: Any) -> Sender | None:
-    """That of the agent's node that calls a model, if the model is to stream."""
+    """Return the sender of the agent's node that is calling a model, and turn on streaming for its transcript.
+
+    Return None if the model does not stream, or is not called by an agent's node.
+    """
     stream, node = model.__dict__[_OPTIONS][0], node_sender.get()
     if not stream or node is None:
         return None
@@ -243,49 +286,64 @@ def _node_sender(model: Any) -> Sender | None:
 
 @contextmanager
 def _observed(model: Any) -> Iterator[None]:
-    """In a step, the run learns what calls that begin in the block cost, and their text if the model is to stream."""
+    """Charge the model calls that begin in the block to the running step, and stream their text if requested.
+
+    Outside a step, this does nothing.
+    """
     step = running_step()
     if step is None:
         yield
         return
     require_held_limit("model", model.__dict__[_OPTIONS][1].get("limit"))
-    stream, outer = model.__dict__[_OPTIONS][0], sender.get()
-    own = (_node_sender(model) or Sender(GraphTranscript(stream))) if stream else None
-    sending = outer if outer is not None and outer.is_step else own
-    is_asking = sending is not None and isinstance(model, AskingForUsage)
-    with setting(sender, sending), setting(asks_for_usage, is_asking), metering(step):
+    stream, outer_sender = model.__dict__[_OPTIONS][0], sender.get()
+    model_sender = (_node_sender(model) or Sender(GraphTranscript(stream))) if stream else None
+    # A node of `run_graph` that streams has a sender for all models in its step, which takes precedence.
+    active_sender = outer_sender if outer_sender is not None and outer_sender.is_step else model_sender
+    # Some providers report the tokens of a streamed response only on request; see `_langgraph/stream_usage.py`.
+    must_request_usage = active_sender is not None and isinstance(model, AskingForUsage)
+    with setting(sender, active_sender), setting(asks_for_usage, must_request_usage), metering(step):
         yield
 
 
 @cache
-def _in_steps(kind: Any) -> Any:
-    bases = (_InSteps, AskingForUsage, kind) if needs_asking(kind) else (_InSteps, kind)
-    return type(kind.__name__, bases, {"__module__": kind.__module__, "__qualname__": kind.__qualname__})
+def _in_steps(model_class: Any) -> Any:
+    """Return the durable subclass of a model's class. It has the same name and module as the original."""
+    bases = (_InSteps, AskingForUsage, model_class) if needs_asking(model_class) else (_InSteps, model_class)
+    return type(
+        model_class.__name__, bases, {"__module__": model_class.__module__, "__qualname__": model_class.__qualname__}
+    )
 
 
-def _messages_of(given: Any) -> list[BaseMessage]:
-    if isinstance(given, PromptValue):
-        return given.to_messages()
-    return convert_to_messages([given] if isinstance(given, str) else given)
+def _messages_of(model_input: Any) -> list[BaseMessage]:
+    """Convert any input that a chat model accepts to a list of messages."""
+    if isinstance(model_input, PromptValue):
+        return model_input.to_messages()
+    return convert_to_messages([model_input] if isinstance(model_input, str) else model_input)
 
 
 def _answered(messages: list[BaseMessage]) -> list[str]:
-    """The ids of the tool calls whose results end a conversation."""
-    results = takewhile(lambda one: isinstance(one, ToolMessage), reversed(messages))
-    return sorted(one.tool_call_id for one in results if isinstance(one, ToolMessage))
+    """Return the sorted ids of the tool calls whose results are at the end of a conversation."""
+    results = takewhile(lambda message: isinstance(message, ToolMessage), reversed(messages))
+    return sorted(message.tool_call_id for message in results if isinstance(message, ToolMessage))
 
 
 def content_of(messages: Sequence[Any]) -> list[Any]:
-    """What a conversation says, without random ids. Its ends may have the time; the rest is a checksum."""
+    """Return a summary of a conversation, by which a replay distinguishes concurrent calls; see `as_step`.
+
+    Random ids are left out. The first and last messages are kept as text, since they may contain the current time,
+    which a checksum would obscure. The messages between them, and the middle of a long message, are replaced by
+    checksums.
+    """
     texts = list(map(_said, messages))
     if len(texts) > 2 * _END_MESSAGES:
         texts[_END_MESSAGES:-_END_MESSAGES] = [_checksum(texts[_END_MESSAGES:-_END_MESSAGES])]
     end = _END_CHARACTERS
-    return [one if len(one) <= 2 * end else [one[:end], _checksum([one[end:-end]]), one[-end:]] for one in texts]
+    return [text if len(text) <= 2 * end else [text[:end], _checksum([text[end:-end]]), text[-end:]] for text in texts]
 
 
 def _said(message: Any) -> str:
-    if not isinstance(message, BaseMessage):  # a reducer of the user may leave it as it was given
+    """Return the content and the tool calls of a message as text, without the ids of its content blocks."""
+    if not isinstance(message, BaseMessage):  # A user's own reducer may leave a message as a dict or a string.
         return str(message)
     content = message.content
     if not isinstance(content, str):
@@ -297,14 +355,19 @@ def _checksum(texts: list[str]) -> str:
     return f"{reduce(lambda value, text: crc32(text.encode(errors='replace'), value), texts, 0):x}"
 
 
-def refuse_sync(what: str) -> None:
-    """Raise an error in a workflow, which a call without `await` would block."""
+def refuse_sync(method_name: str) -> None:
+    """Raise an error if workflow code makes a synchronous call, which would block it.
+
+    `method_name`, such as ``model.invoke``, is for the message.
+    """
     if workflow_context() is not None:
-        advice = "async for ... in" if what.endswith("stream") else "await"
-        raise WorkflowDefinitionError(what, f"blocks the workflow; write {advice} {what.replace('.', '.a')}(...)")
+        advice = "async for ... in" if method_name.endswith("stream") else "await"
+        raise WorkflowDefinitionError(
+            method_name, f"blocks the workflow; write {advice} {method_name.replace('.', '.a')}(...)"
+        )
 
 
-def step_name_of(metadata: dict[str, Any] | None, what: str) -> str:
-    """``AGENT.TOOL``, or the tool alone where the agent has no name."""
+def step_name_of(metadata: dict[str, Any] | None, name: str) -> str:
+    """Return the name for the step of a tool or a model: ``AGENT.NAME``, or ``NAME`` if the agent has no name."""
     agent = (metadata or {}).get("lc_agent_name")
-    return f"{agent}.{what}" if agent else what
+    return f"{agent}.{name}" if agent else name

@@ -1,4 +1,13 @@
-"""The call of a LangChain tool as a step, with all that it does to its graph besides returning a result."""
+"""Executes one try of a LangChain tool call as a step, and replays its side effects on the graph.
+
+Besides returning a result, a tool can write to the graph's state and store, change messages in place, stream chunks,
+jump to a parent graph, or call ``interrupt()``. A replayed step does not run the tool, so `ToolStep` records all of
+this with the step's outcome and repeats it. `Durable` (`agents/langchain.py`) creates a `ToolStep` for each try, once
+the policy has allowed it.
+
+After an ``interrupt()``, LangGraph runs the tool again from its start, which is another step. A `Visit`
+(`_langgraph/keys.py`) links these steps, so that they have the same idempotency key.
+"""
 
 from __future__ import annotations
 
@@ -54,18 +63,42 @@ Handler: TypeAlias = Callable[[ToolCallRequest], Awaitable[Result]]
 
 _VALUES = GraphValues()
 _interrupted: WeakKeyDictionary[Context, dict[str, list[Visit]]] = WeakKeyDictionary()
-"""The calls of one pass that wait for an answer."""
+"""The visits of the tool calls that wait for the answer to an interrupt, by pass and by a digest of the call."""
 
 
 class _HandledError(Exception):
-    """The last attempt of a tool has failed, and the tool or a middleware has made a result of its error."""
+    """The stored form of a tool's error that the tool or a middleware had turned into a result.
+
+    The step raises such an error anyway, so that it is retried. If the last try fails too, `ToolStep.run` catches this
+    exception, and gives the model the result in `outcome`.
+    """
 
     def __init__(self, outcome: dict[str, Any]) -> None:
         self.outcome = outcome
 
 
 class ToolStep(WithEffects):
-    """One try of a call, and the codec of its step."""
+    """One try of a tool call. The object is also the codec of its step, and so stores the side effects.
+
+    The step's outcome is a dict with one of these keys: ``result``, ``interrupt`` for a question, or ``parent`` for a
+    command to the parent graph.
+
+    Args:
+        request: the call.
+        handler: runs the inner middleware and the tool.
+        settings: the options of the step.
+
+    Attributes:
+        _handover: set if `run_graph` has handed this call over to `Durable` (`_langgraph/handover.py`); otherwise None.
+        _events: the callback events.
+        _sent: the effects on the graph, in order. Their kinds are ``state``, ``messages``, and ``custom`` for a
+            streamed chunk.
+        _writes: the writes to an in-memory store.
+        _handled: the error that the step has raised although it was handled, with the outcome that was made of it.
+        _interrupt: the interrupt that the tool has raised in this pass, if any.
+        _is_replayed: true unless the step's body has run in this pass.
+        _options: the task's ``configurable``. Its entry `SEND` is the function that writes to the graph's state.
+    """
 
     def __init__(self, request: ToolCallRequest, handler: Handler, settings: StepSettings) -> None:
         self._request, self._handler, self._handover = request, handler, handover.get()
@@ -80,19 +113,24 @@ class ToolStep(WithEffects):
         self._options = options_of(request.runtime.config)
 
     async def run(self, content: Any, enter: Callable[[], None]) -> Result:
-        """The result of a try. `content` tells the call from another agent's; `enter` gives the step its key."""
+        """Execute or replay the step, and return the tool's result, or raise its error or interrupt.
+
+        Args:
+            content: data that distinguishes the call from an identical call in another conversation.
+            enter: sets the step's idempotency key. The step calls it first; see `CallRecord.next_try`.
+        """
         runtime, call = self._request.runtime, self._request.tool_call
         name = step_name_of(runtime.config.get("metadata"), call["name"])
-        identity, interrupted = (
+        identity, visits_by_call = (
             {"id": call["id"], "arguments": call["args"]},
             _interrupted.setdefault(current_context(), {}),
         )
-        place = digest_of([name, identity, content, runtime.config["configurable"].get("thread_id")])
-        visit = interrupted[place].pop(0) if interrupted.get(place) else Visit()
+        call_digest = digest_of([name, identity, content, runtime.config["configurable"].get("thread_id")])
+        visit = visits_by_call[call_digest].pop(0) if visits_by_call.get(call_digest) else Visit()
         visit.prepare(name, identity, content)
         try:
             with exposing() as expose:
-                found = await as_step(
+                outcome = await as_step(
                     name,
                     identity,
                     partial(self._execute, enter, visit, expose),
@@ -104,31 +142,35 @@ class ToolStep(WithEffects):
                     user_call=self._user_call() if "limit" in self._settings else None,
                 )
         except _HandledError as handled:
-            found = handled.outcome
+            outcome = handled.outcome
         except Exception:
             await self._replay()
             raise
         await self._replay()
         note_finished_call(server_of(self._request.tool))
-        if not isinstance(found, dict) or not found.keys() & {"result", "interrupt", "parent"}:
-            return ToolMessage(str(found), tool_call_id=call["id"], name=call["name"])  # a person said what it gave
-        visit.load(found)
-        if found.get("sent"):  # as earlier releases stored them
-            self._options[SEND](found["sent"])
-        if "parent" in found:
-            raise ParentCommand(found["parent"])
-        if "interrupt" in found:
-            interrupted.setdefault(place, []).append(visit)
+        if not isinstance(outcome, dict) or not outcome.keys() & {"result", "interrupt", "parent"}:
+            # A person has supplied the result of an interrupted step.
+            return ToolMessage(str(outcome), tool_call_id=call["id"], name=call["name"])
+        visit.load(outcome)
+        if outcome.get("sent"):  # Old releases only: the writes to the state were part of the outcome.
+            self._options[SEND](outcome["sent"])
+        if "parent" in outcome:
+            raise ParentCommand(outcome["parent"])
+        if "interrupt" in outcome:
+            visits_by_call.setdefault(call_digest, []).append(visit)
         if (answers := current_answers.get()) is not None:
-            answers.is_checked = True  # by the step, which alone knows the answers that it has used
+            # Only the step knows which answers it has used, so the node must not check for unused ones.
+            answers.is_checked = True
         if self._interrupt is not None:
             raise self._interrupt
-        while "interrupt" in found:  # uses up the answers that the tool had, and stops where the tool stopped
-            interrupt(found["interrupt"], response_schema=found["schema"])
-        result: Result = found["result"]
+        # Replay the interrupt. Each call uses up an answer that the tool had received, and the last call raises.
+        while "interrupt" in outcome:
+            interrupt(outcome["interrupt"], response_schema=outcome["schema"])
+        result: Result = outcome["result"]
         return result
 
     def _user_call(self) -> UserCall:
+        """Describe the call for the step's limit, whose `key` function gets the tool's arguments."""
         tool, call, runtime = self._request.tool, self._request.tool_call, self._request.runtime
         model: Any = None if tool is None else tool.tool_call_schema
         schema = model if model is None or isinstance(model, dict) else model_json_schema(model)
@@ -136,16 +178,20 @@ class ToolStep(WithEffects):
         return UserCall(call["name"], function_of(tool), (), call["args"], schema, injected)
 
     def dump_error(self, error: Exception) -> Any:
+        """Store a handled error as the outcome that was made of it, and any other error as usual."""
         if self._handled is not None and self._handled[0] is error:
             return self.dump(self._handled[1])
         return super().dump_error(error)
 
     def load_error(self, data: Any) -> Exception:
+        """Load an error. A stored outcome becomes a `_HandledError`."""
         return super().load_error(data) if "error" in data else _HandledError(self.load(data))
 
     async def _execute(self, enter: Callable[[], None], visit: Visit, expose: Callable[[], None]) -> dict[str, Any]:
+        """Run the tool while recording its effects, and return the outcome. This is the body of the step."""
         self._is_replayed, self._handled = False, None
         if (answers := current_answers.get()) is not None:
+            # The guard (`_langgraph/skips.py`) notices if the tool continues without the answer that people have given.
             visit.guard.unused = answers.unused
         has_retries = bool(self._settings.get("retry"))
         errors = _Errors() if has_retries or self._settings.get("limit") else None
@@ -167,9 +213,10 @@ class ToolStep(WithEffects):
                 raise WorkflowDefinitionError(self._request.tool_call["name"], problem) from None
             if answers is not None:
                 answers.check()
-            self._interrupt, (asked,) = stop, stop.args[0]
-            return {"interrupt": asked.value, "schema": asked.response_schema, **visit.dump()}
+            self._interrupt, (question,) = stop, stop.args[0]
+            return {"interrupt": question.value, "schema": question.response_schema, **visit.dump()}
         outcome = {"result": _with_id(result), **visit.guard.dump(is_interrupted=False)}
+        # The error has become a result. Raise it anyway if the step must see it, to retry or to pause its limit.
         if errors is not None and errors.last is not None and (has_retries or asks_to_pause(errors.last)):
             self._handled = errors.last, outcome
             raise errors.last
@@ -177,7 +224,11 @@ class ToolStep(WithEffects):
 
     @contextmanager
     def _keyed(self, enter: Callable[[], None], visit: Visit) -> Iterator[None]:
-        """Give the step its key. In `run_graph`, the tools and models that it calls count as they do in a node."""
+        """Set the step's idempotency key for the block.
+
+        For a call that `run_graph` has handed over, the key is based on that of the step which handed it over. As in a
+        node, the tools that it calls get their own keys, and the models are charged to the step.
+        """
         if self._handover is None:
             enter()
             visit.enter()
@@ -191,14 +242,18 @@ class ToolStep(WithEffects):
 
     @contextmanager
     def _observed(self, errors: _Errors | None, expose: Callable[[], None]) -> Iterator[ToolCallRequest]:
-        """The request, with a runtime that notes what the tool sends. LangGraph makes the config for this one call."""
+        """Yield a copy of the request that records the tool's writes to the state and to streams.
+
+        The config is changed in place for the block. That is safe, because LangGraph makes a config for each tool call.
+        `errors`, if given, watches the tool.
+        """
         runtime = self._request.runtime
-        before = runtime.config["configurable"]
+        original = runtime.config["configurable"]
 
         def send(writes: list[tuple[str, Any]]) -> None:
-            if own := own_writes(writes):
-                self._sent.append({"kind": "state", "data": _VALUES.dump(own)})
-            before[SEND](writes)
+            if tool_writes := own_writes(writes):
+                self._sent.append({"kind": "state", "data": _VALUES.dump(tool_writes)})
+            original[SEND](writes)
 
         def write(chunk: Any) -> None:
             expose()
@@ -210,39 +265,52 @@ class ToolStep(WithEffects):
                 add_event(self._events.stored, "delta", delta, run=None)
             runtime.emit_output_delta(delta)
 
-        runtimes = {key: one.override(stream_writer=write) for key, one in before.items() if isinstance(one, Runtime)}
+        # A tool can also reach the stream writer through the `Runtime` in its config. Its key is private, so find it by
+        # type.
+        runtimes = {
+            key: value.override(stream_writer=write) for key, value in original.items() if isinstance(value, Runtime)
+        }
         require_internal(runtimes, "langgraph", "the Runtime in the config of a task")
-        saver = self._saver_for_graphs(before.get(CONFIG_KEY_CHECKPOINTER))
+        saver = self._saver_for_graphs(original.get(CONFIG_KEY_CHECKPOINTER))
         request = self._request.override(runtime=replace(runtime, stream_writer=write))
         request.runtime.emit_output_delta = emit
-        runtime.config["configurable"] = {**before, **runtimes, SEND: send, CONFIG_KEY_CHECKPOINTER: saver}
+        runtime.config["configurable"] = {**original, **runtimes, SEND: send, CONFIG_KEY_CHECKPOINTER: saver}
         token = _errors.set(errors)
         try:
             yield request if errors is None else request.override(tool=errors.watching(request.tool))
         finally:
             _errors.reset(token)
-            runtime.config["configurable"] = before
+            runtime.config["configurable"] = original
 
     def _saver_for_graphs(self, saver: Any) -> Any:
-        """The checkpointer of the graphs that the tool calls."""
+        """Return the checkpointer for graphs that the tool calls, given that of the agent.
+
+        Those graphs run inside the step, so they get the user's real checkpointer, if any, instead of our stand-in.
+        """
         if isinstance(saver, Scratch):
-            return None if self._handover is None else Scratch()  # they inherit a `durability` that needs one
+            # In `run_graph`, they inherit a `durability` option that requires a checkpointer.
+            return None if self._handover is None else Scratch()
         return saver.saver if isinstance(saver, Thread) else saver
 
     @contextmanager
     def _noting_messages(self) -> Iterator[None]:
-        """Note what the tool changes in the conversation in place. `as_step` watches no objects of libraries."""
+        """Record how the tool changes the state's list of messages in place.
+
+        `as_step` cannot do that, because it does not watch the objects of libraries.
+        """
         messages = self._request.runtime.state["messages"]
-        before = [(one, dict(getattr(one, "__dict__", {}))) for one in messages]
+        # Keep each message with a shallow copy of its attributes.
+        before = [(message, dict(getattr(message, "__dict__", {}))) for message in messages]
         try:
             yield
         finally:
+            # Each item is [index, message, whether the same object was edited], for `_change`.
             changed = [
-                [index, one, index < len(before) and one is before[index][0]]
-                for index, one in enumerate(messages)
+                [index, message, index < len(before) and message is before[index][0]]
+                for index, message in enumerate(messages)
                 if index >= len(before)
-                or one is not before[index][0]
-                or getattr(one, "__dict__", {}) != before[index][1]
+                or message is not before[index][0]
+                or getattr(message, "__dict__", {}) != before[index][1]
             ]
             if changed or len(messages) != len(before):
                 self._sent.append(
@@ -250,6 +318,7 @@ class ToolStep(WithEffects):
                 )
 
     async def _replay(self) -> None:
+        """Repeat the recorded side effects, unless the tool has run in this pass."""
         if not self._is_replayed:
             return
         runtime = self._request.runtime
@@ -267,17 +336,21 @@ class ToolStep(WithEffects):
 
 
 def _live_objects(runtime: Any) -> dict[str, Any]:
-    """What a tool can change in place so that the graph sees it."""
+    """Return, by name, the objects that a tool can change in place so that the graph sees the change.
+
+    Messages are left to `ToolStep._noting_messages`.
+    """
     state = runtime.state if isinstance(runtime.state, dict) else {}
-    found = {
+    object_by_name = {
         "context": runtime.context,
-        **{f"state.{name}": one for name, one in state.items() if name != "messages"},
-        **{f"configurable.{name}": one for name, one in own_options(runtime.config).items()},
+        **{f"state.{name}": value for name, value in state.items() if name != "messages"},
+        **{f"configurable.{name}": value for name, value in own_options(runtime.config).items()},
     }
-    return {name: one for name, one in found.items() if not isinstance(one, str | int | float | None)}
+    return {name: value for name, value in object_by_name.items() if not isinstance(value, str | int | float | None)}
 
 
 def _change(messages: list[Any], changed: list[Any], size: int) -> None:
+    """Apply the changes that `ToolStep._noting_messages` has recorded. `size` is the list's new length."""
     del messages[size:]
     for index, message, is_edited in changed:
         if is_edited:
@@ -287,7 +360,10 @@ def _change(messages: list[Any], changed: list[Any], size: int) -> None:
 
 
 def _with_id(result: Any) -> Any:
-    """The graph would give a message another random id on each pass."""
+    """Give an id to each tool message in a result that lacks one, and return the result.
+
+    The id is then stored with the step. Otherwise, the graph would generate a different one in each pass.
+    """
     update = result.update if isinstance(result, Command) else None
     messages = update.get("messages") if isinstance(update, dict) else None
     for message in messages if isinstance(messages, list) else [result]:
@@ -297,10 +373,12 @@ def _with_id(result: Any) -> Any:
 
 
 class _Errors(BaseCallbackHandler):
-    """Sees the error of a tool before the tool or a middleware makes a message of it.
+    """A callback handler that sees a tool's error before the tool or a middleware turns it into a message.
 
     Attributes:
-        last: with which the tool ended. Arguments that do not fit are none: another attempt would have the same.
+        last: the error with which the tool has ended, or None. Invalid arguments do not count, because a retry would
+            have the same arguments.
+        _running: LangChain's run id of the outermost tool, while it runs.
     """
 
     run_inline = True
@@ -310,7 +388,10 @@ class _Errors(BaseCallbackHandler):
         self._running: UUID | None = None
 
     def watching(self, tool: Any) -> Any:
-        """The tool, or a copy if it handles its errors itself: LangChain has no callback for those."""
+        """Return the tool, or a copy that reports its errors to this handler if it has `handle_tool_error`.
+
+        LangChain has no callback for the errors that a tool handles itself. The copy handles them as LangChain would.
+        """
         handle = tool and tool.handle_tool_error
 
         def note(error: ToolException) -> Any:
@@ -322,7 +403,7 @@ class _Errors(BaseCallbackHandler):
         return tool.model_copy(update={"handle_tool_error": note}) if handle else tool
 
     def on_tool_start(self, serialized: Any, input_str: str, *, run_id: UUID, **kwargs: Any) -> None:
-        if self._running is None:  # else the tool calls another one
+        if self._running is None:  # Ignore other tools that the tool calls.
             self._running, self.last = run_id, None
 
     def on_tool_end(self, output: Any, *, run_id: UUID, **kwargs: Any) -> None:
@@ -335,5 +416,6 @@ class _Errors(BaseCallbackHandler):
             self.last = error if isinstance(error, Exception) and not isinstance(error, ValidationError) else None
 
 
+# LangChain adds the handler in a registered variable to every call that begins while the variable is set.
 _errors: ContextVar[_Errors | None] = ContextVar("osprotocol_langchain_errors", default=None)
 register_configure_hook(_errors, inheritable=False)
