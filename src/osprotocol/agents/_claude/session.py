@@ -52,7 +52,7 @@ from osprotocol.codec import StepCodec
 from osprotocol.context import current_step
 from osprotocol.errors import InvalidOptionError
 
-_RESULT = frozenset(one.name for one in fields(ResultMessage))
+_RESULT = frozenset(result_field.name for result_field in fields(ResultMessage))
 """The fields of `ResultMessage` in the installed SDK. A stored result may come from a version with other fields."""
 CONTINUE = "Continue from where you left off."
 """The prompt with which we make Claude continue. Journals and session files contain it, so it must never change."""

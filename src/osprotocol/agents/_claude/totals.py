@@ -82,6 +82,7 @@ def added_up(parts: list[ResultMessage]) -> ResultMessage:
 
 
 def _sum(first: Any, second: Any) -> Any:
+    """Add numbers, concatenate lists, and merge dicts. For other values, `second` wins unless it is None."""
     if isinstance(first, dict) and isinstance(second, dict):
         return {key: _sum(first.get(key), second.get(key)) for key in first | second}
     if type(first) in (int, float, list) and type(second) is type(first):

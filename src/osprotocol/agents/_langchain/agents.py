@@ -114,6 +114,7 @@ class Turn:
                 setting(sender, this_sender if this_sender.is_step else None),
             ):
                 update = await invoke()
+        # LangGraph raises this for control flow, such as an interrupt.
         except GraphBubbleUp:
             self._has_asked = self._is_interrupted = True
             raise

@@ -64,7 +64,7 @@ class CheckpointLog:
         return max((entry["id"] for entry in self.entries if entry["namespace"] == namespace), default=None)
 
     def put(self, namespace: str, parent: str | None, checkpoint: Any, metadata: Any, changed: Collection[str]) -> None:
-        """Add a checkpoint, in which some channels differ from those of its parent."""
+        """Add a checkpoint. `parent` is the previous one's id, and `changed` names the channels that differ."""
         channels = {}
         for name, value in checkpoint["channel_values"].items():
             version, cached = checkpoint["channel_versions"].get(name), self._packed.get((namespace, name))
