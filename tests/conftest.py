@@ -24,7 +24,25 @@ from tests.patience import TEST_LIMIT_S
 
 pytest_plugins = ["tests.gate.plugin"]
 
-pytest.register_assert_rewrite("tests.conformance.scenarios")  # no test modules, but their asserts tell as much
+# No test modules, but their asserts tell as much.
+pytest.register_assert_rewrite(
+    "tests.agents.conversations",
+    "tests.celery.controls",
+    "tests.conformance.scenarios",
+    "tests.deploy.nginx",
+    "tests.docs.blocks",
+    "tests.engine.runs.chapters",
+    "tests.engine.views.labels",
+    "tests.engine.worker.fair_shares",
+    "tests.postgres.stores",
+    "tests.releases.checkouts",
+    "tests.releases.old_workers",
+    "tests.server.console.visits",
+    "tests.server.security.call_records",
+    "tests.testing.application",
+    "tests.testing.frozen_time",
+    "tests.values.bank",
+)
 
 # A shell that starts us in the background has Ctrl-C ignored, which every process that we start would inherit.
 signal.signal(signal.SIGINT, signal.default_int_handler)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.files import ROOT, TOP_DOCUMENTS, own_files
+from tests.files import HOME_PATH, ROOT, TOP_DOCUMENTS, own_files
 
 pytestmark = pytest.mark.slow
 
@@ -131,7 +131,9 @@ OWNED_ELSEWHERE = {
 TEXT_SUFFIXES = {".py", ".sql", ".md", ".toml", ".txt", ".html", ".js", ".css", ".json", ".sh", ".cfg", ""}
 FOLDERS = (".ci", ".github", "benchmarks", "deploy", "docgen", "docs", "examples", "src", "tests")
 TOP_FILES = (*TOP_DOCUMENTS, ".editorconfig", ".gitignore", "LICENSE", "Makefile", "constraints.txt", "pyproject.toml")
-HOME_PATH = re.compile(r"(?<![\w./~}])/(?:root|home|Users|work|mnt|opt)/[\w.-]+")
+IMPORTS_A_TEST = re.compile(
+    r"\b(from|import) tests[\w.]*\.test_\w+|\bfrom tests[\w.]* import (\([^)]*|[\w, ]*)\btest_\w+"
+)
 INSTALL_FILES = (
     "pyproject.toml",
     "constraints.txt",
@@ -305,6 +307,17 @@ def attributes_in(path: Path) -> Iterator[str]:
             yield from (dotted(name) for one in node.body if isinstance(one, ast.Assign) for name in one.targets)
         elif isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store) and dotted(node.value) == "self":
             yield node.attr
+
+
+def test_no_file_imports_from_a_test_module() -> None:
+    """What tests share is in a module that is named for its subject. Programs in strings count too."""
+    importing = [
+        f"{path.relative_to(ROOT)}: {match.group()}"
+        for path in own_texts()
+        if path.suffix == ".py" and not path.is_relative_to(ROOT / "tests" / "releases" / "recorded")
+        for match in IMPORTS_A_TEST.finditer(path.read_text(encoding="utf-8"))
+    ]
+    assert not importing
 
 
 def test_no_file_names_a_folder_of_somebodys_machine() -> None:

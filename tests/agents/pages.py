@@ -8,7 +8,8 @@ import sys
 from pathlib import Path
 
 from tests.agents.suite import Call, Prompt, call
-from tests.docs.test_blocks import ROOT, Block, blocks_of, check_output
+from tests.docs.blocks import Block, blocks_of, check_output
+from tests.files import ROOT
 from tests.patience import PATIENCE_S
 
 WITH_TESTS = {"PYTHONPATH": os.pathsep.join((str(ROOT), os.environ.get("PYTHONPATH", "")))}

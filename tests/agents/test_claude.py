@@ -21,7 +21,7 @@ from tests.agents import claude_program as program
 from tests.agents.pages import WITH_TESTS, blocks_in, check_block
 from tests.agents.suite import Call, Prompt, call, in_turn
 from tests.agents.suite.provider import Provider
-from tests.docs.test_blocks import Block as Page
+from tests.docs.blocks import Block as Page
 from tests.patience import PATIENCE_S
 
 pytestmark = pytest.mark.agents

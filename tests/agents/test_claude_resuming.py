@@ -14,23 +14,11 @@ from osprotocol.agents import Allow, Ask
 from osprotocol.agents._claude import servers
 from osprotocol.errors import RunFailedError
 from tests.agents import claude_edit_program
+from tests.agents.claude_shop import PAY, SUBAGENT, agree, bash, finish, hooks, in_order, pay, reject, shop, turn
+from tests.agents.claude_shop import _clean as _clean
+from tests.agents.missing_internals import lacks
 from tests.agents.suite import call, in_turn
 from tests.agents.suite.scripts import Failure, rejection
-from tests.agents.test_claude_calls import (
-    PAY,
-    SUBAGENT,
-    agree,
-    bash,
-    finish,
-    hooks,
-    in_order,
-    pay,
-    reject,
-    shop,
-    turn,
-)
-from tests.agents.test_claude_calls import _clean as _clean
-from tests.agents.test_internals import lacks
 from tests.patience import PATIENCE_S
 from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout
 

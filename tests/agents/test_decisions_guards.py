@@ -6,10 +6,10 @@ import pytest
 
 from osprotocol import testing, workflow
 from osprotocol.agents import Allow, Deny
+from tests.agents.decisions import provider as provider
+from tests.agents.decisions import question_of
 from tests.agents.guards_program import ADAPTERS, Desk
 from tests.agents.killing import lives_of
-from tests.agents.test_decisions import question_of
-from tests.agents.test_decisions_calls import provider as provider
 
 pytestmark = pytest.mark.agents
 

@@ -13,8 +13,11 @@ from osprotocol.agents import Allow, Ask, Deny
 from osprotocol.agents import langchain as for_langchain
 from osprotocol.agents import pydantic_ai as for_pydantic_ai
 from osprotocol.agents.openai import run_agent
+from tests.agents.decisions import (
+    provider,  # noqa: F401 - a fixture
+    question_of,
+)
 from tests.agents.suite import Call, in_turn
-from tests.agents.test_decisions import provider, question_of  # noqa: F401
 
 pytestmark = pytest.mark.agents
 AMOUNTS = (5, 5000, 200, 300)

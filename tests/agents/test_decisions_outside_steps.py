@@ -20,8 +20,9 @@ from osprotocol.agents.langchain import Durable
 from osprotocol.agents.langgraph import run_graph
 from osprotocol.agents.openai import run_agent
 from tests.agents.calls_program import POLICY, SECRET, Shop
+from tests.agents.conversations import in_workflow, shown
+from tests.agents.decisions import provider
 from tests.agents.suite.scripts import call, in_turn
-from tests.agents.test_decisions_calls import in_workflow, provider, shown
 
 __all__ = ["provider"]
 pytestmark = pytest.mark.agents

@@ -15,9 +15,9 @@ from osprotocol import testing, workflow
 from osprotocol.agents import Allow, Ask
 from osprotocol.agents.pydantic_ai import Durable
 from tests.agents import patterns_program as program
-from tests.agents.test_decisions import Model, ledger, question_of
-from tests.agents.test_decisions import model as model
-from tests.agents.test_decisions import provider as provider
+from tests.agents.decisions import Model, ledger, question_of
+from tests.agents.decisions import model as model
+from tests.agents.decisions import provider as provider
 from tests.patience import PATIENCE_S
 from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout
 

@@ -11,9 +11,9 @@ import pytest
 
 from tests.agents import released_program as program
 from tests.agents.calls_program import Shop
-from tests.agents.test_decisions import question_of
-from tests.agents.test_decisions_calls import SCENES, Model, shown
-from tests.agents.test_decisions_calls import provider as provider
+from tests.agents.conversations import SCENES, Model, shown
+from tests.agents.decisions import provider as provider
+from tests.agents.decisions import question_of
 from tests.conformance.scenarios.stream import read
 from tests.patience import PATIENCE_S
 from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout

@@ -10,8 +10,8 @@ from osprotocol import Context, current_step, testing, workflow
 from osprotocol.agents.langgraph import run_graph
 from osprotocol.agents.openai import run_streamed
 from tests.agents import decisions_program as program
+from tests.agents.decisions import LAST, Model
 from tests.agents.suite.provider import Provider
-from tests.agents.test_decisions import LAST, Model
 from tests.conformance.scenarios.stream import read
 
 pytestmark = pytest.mark.agents

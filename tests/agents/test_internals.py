@@ -1,10 +1,8 @@
 """A framework that lacks an internal causes an error that names its release."""
 
-import re
 import runpy
 import sys
 from importlib import import_module
-from importlib.metadata import version
 from types import SimpleNamespace
 
 import agents
@@ -19,7 +17,6 @@ from langgraph.graph import START, StateGraph
 from langgraph.pregel import Pregel
 from pydantic_ai.durable_exec import ModelRequestId
 
-from osprotocol import testing, workflow
 from osprotocol.agents import claude
 from osprotocol.agents._langchain import graphs
 from osprotocol.agents._langgraph import config
@@ -28,15 +25,12 @@ from osprotocol.agents._pydantic_ai.steps import Steps
 from osprotocol.agents.langchain import Durable
 from osprotocol.agents.langgraph import run_graph
 from osprotocol.agents.openai import run_agent
-from osprotocol.errors import RunFailedError, WorkflowDefinitionError
+from osprotocol.errors import WorkflowDefinitionError
+from tests.agents.langgraph_flows import GO, agent_with
+from tests.agents.missing_internals import check_failure, lacks
 from tests.agents.suite.langgraph_programs import Log, chain
-from tests.agents.test_langgraph_answers import GO, agent_with
 
 pytestmark = pytest.mark.agents
-
-
-def lacks(package, what):
-    return f"{package} {re.escape(version(package))}:? lacks .*{what}.*install an earlier {package}"
 
 
 def loading(module):
@@ -103,16 +97,6 @@ def test_an_adapter_cannot_be_imported_without(what, monkeypatch):
     take_away(monkeypatch)
     with pytest.raises(ImportError, match=lacks(package, what)):
         load()
-
-
-async def check_failure(code, package, what):
-    @workflow(name="internals")
-    async def flow(ctx):
-        await code(ctx)
-
-    async with testing.connect():
-        with pytest.raises(RunFailedError, match=lacks(package, what)):
-            await (await flow.start()).result
 
 
 @pytest.mark.parametrize("key", [config.CALL, config.SEND, config.SCRATCHPAD, "langgraph_path", "resume"])

@@ -42,7 +42,7 @@ from tests.agents.langchain_model import Script, Scripted, Streaming, calls
 from tests.agents.pages import blocks_in, check_block, clerk
 from tests.agents.suite.provider import Provider
 from tests.agents.suite.scripts import rejection
-from tests.docs.test_blocks import Block
+from tests.docs.blocks import Block
 from tests.patience import PATIENCE_S
 from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout
 

@@ -14,22 +14,11 @@ from osprotocol import Budget, RunStatus, testing, workflow
 from osprotocol.agents.langgraph import run_graph
 from osprotocol.errors import RunFailedError
 from tests.agents.langchain_model import Scripted
+from tests.agents.langgraph_flows import flow_of, says
 from tests.agents.pages import blocks_in, check_block
 from tests.agents.suite.langgraph_programs import THREAD, Log, chain
 
 pytestmark = pytest.mark.agents
-
-
-def flow_of(graph, given=None, budget=None, **options):
-    @workflow(name="graph", budget=budget)
-    async def flow(ctx):
-        return repr(await run_graph(ctx, graph, given or {}, **options))
-
-    return flow
-
-
-def says(text):
-    return lambda _: {"log": [text]}
 
 
 async def names_of(execution):

@@ -11,7 +11,7 @@ import pytest
 from deepagents import create_deep_agent
 from langchain.agents import create_agent
 from langchain.agents.middleware import HumanInTheLoopMiddleware, before_model, wrap_tool_call
-from langchain_core.messages import AIMessage, ToolMessage
+from langchain_core.messages import AIMessage
 from langchain_core.tools import tool
 from langgraph.checkpoint.memory import InMemorySaver
 from langgraph.func import entrypoint
@@ -25,22 +25,15 @@ from osprotocol.agents._langgraph.durable_agents import agent_of
 from osprotocol.agents.langchain import Durable
 from osprotocol.agents.langgraph import run_graph
 from osprotocol.errors import RunFailedError
+from tests.agents.decisions import question_of
 from tests.agents.langchain_model import Scripted, calls
-from tests.agents.test_decisions import question_of
+from tests.agents.langgraph_nodes import GO, errors_as_text, flow_of, in_turns
 from tests.patience import PATIENCE_S
 from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout
 
 pytestmark = pytest.mark.agents
 ASKS = {"refund": Ask(), "*": Allow()}
-GO = {"messages": [("user", "Go.")]}
 ONCE = ["ticket", "look up", "refund 7", "refund 8", "mail"]
-
-
-def in_turns(*wanted):
-    """A model that makes these calls, all with one id, and then repeats the last result."""
-    return Scripted(
-        script=lambda turn, said: calls(("id", *wanted[turn])) if wanted[turn:] else AIMessage(said[-1].text)
-    )
 
 
 class Desk:
@@ -84,14 +77,6 @@ class Desk:
         return flow_of(self.graph(clerk), **options)
 
 
-def flow_of(graph, **options):
-    @workflow(name="graph-desk")
-    async def flow(ctx) -> str:
-        return (await run_graph(ctx, graph, GO, {"configurable": {"thread_id": "1"}}, **options))["messages"][-1].text
-
-    return flow
-
-
 @pytest.fixture
 def desk():
     return Desk()
@@ -118,14 +103,6 @@ async def approve_all(execution):
 
 async def logs_of(execution):
     return [line.message for line in await execution.read_logs() if "blocked the event loop" not in line.message]
-
-
-@wrap_tool_call
-async def errors_as_text(request, handler):
-    try:
-        return await handler(request)
-    except Exception as error:  # noqa: BLE001 - as in LangChain's manual
-        return ToolMessage(str(error), tool_call_id=request.tool_call["id"])
 
 
 def in_entrypoint(graph):

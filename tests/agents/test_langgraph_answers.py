@@ -4,58 +4,19 @@ import asyncio
 from itertools import count
 
 import pytest
-from langchain.agents import create_agent
-from langchain.agents.middleware import HumanInTheLoopMiddleware, before_agent
-from langchain_core.messages import AIMessage
+from langchain.agents.middleware import HumanInTheLoopMiddleware
 from langgraph.checkpoint.memory import InMemorySaver
-from langgraph.func import entrypoint, task
 from langgraph.graph import START, MessagesState, StateGraph
 from langgraph.prebuilt import ToolNode
-from langgraph.types import Command, Send, interrupt
+from langgraph.types import Send, interrupt
 
-from osprotocol import current_context, testing, workflow
-from osprotocol.agents.langchain import Durable
+from osprotocol import current_context, testing
 from osprotocol.errors import OSProtocolError, RunFailedError
-from tests.agents.langchain_model import Scripted, calls
+from tests.agents.langchain_model import calls
+from tests.agents.langgraph_flows import GO, IN_STEPS, REPLAYED, agent_with, flow_of, says
 from tests.agents.suite.langgraph_programs import THREAD, Log, chain
-from tests.agents.test_langgraph import flow_of, says
 
 pytestmark = pytest.mark.agents
-GO = {"messages": "Go."}
-
-
-def agent_with(code, *middleware, **options):
-    def offer() -> None:
-        """Offer."""
-        code({})
-
-    model = Scripted(script=lambda turn, _: AIMessage("done") if turn else calls(("a", "offer", {})))
-    return create_agent(model, [offer], middleware=middleware, **options)
-
-
-def hosted(agent, config=None):
-    @workflow(name="asking-agent")
-    async def flow(ctx):
-        output = await ctx.host(agent.ainvoke(GO, config))
-        while asked := output.get("__interrupt__"):
-            output = await ctx.host(agent.ainvoke(Command(resume=await ctx.wait_for_input(asked[0].value)), config))
-
-    return flow
-
-
-IN_STEPS = {
-    "node": lambda code: flow_of(chain(Log, code)),
-    "node with a checkpointer": lambda code: flow_of(chain(Log, code, checkpointer=InMemorySaver()), config=THREAD),
-    "subgraph": lambda code: flow_of(chain(Log, ("inner", chain(Log, code)))),
-    "graph in a node": lambda code: flow_of(chain(Log, ("outer", lambda _: chain(Log, code).invoke({})))),
-    "task": lambda code: flow_of(entrypoint()(lambda _: task(code)({}).result())),
-    "tool": lambda code: hosted(agent_with(code, Durable())),
-    "tool with a checkpointer": lambda code: hosted(agent_with(code, Durable(), checkpointer=InMemorySaver()), THREAD),
-}
-REPLAYED = {
-    "entrypoint": lambda code: flow_of(entrypoint()(code)),
-    "middleware": lambda code: hosted(agent_with(len, before_agent(lambda state, _: code(state)), Durable())),
-}
 
 
 async def echo(execution):

@@ -21,11 +21,10 @@ from osprotocol import current_step, testing, workflow
 from osprotocol.agents._hosted import INTERRUPTED
 from osprotocol.agents.langgraph import run_graph
 from osprotocol.errors import RunFailedError
+from tests.agents.decisions import question_of
 from tests.agents.langchain_model import Scripted, calls
+from tests.agents.langgraph_flows import finish, flow_of, yes
 from tests.agents.suite.langgraph_programs import THREAD, Log, chain
-from tests.agents.test_decisions import question_of
-from tests.agents.test_langgraph import flow_of
-from tests.agents.test_langgraph_keys import finish, yes
 
 pytestmark = pytest.mark.agents
 EVENTS = ["interrupt", "kill", "retry", "policy"]

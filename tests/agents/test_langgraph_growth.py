@@ -12,8 +12,7 @@ from langgraph.types import interrupt
 
 from osprotocol._values.state import snapshots
 from osprotocol.agents._langgraph.scratch import Scratch
-from tests.agents.test_langgraph import flow_of
-from tests.agents.test_langgraph_keys import finish
+from tests.agents.langgraph_flows import finish, flow_of
 
 pytestmark = pytest.mark.agents
 THREAD = {"configurable": {"thread_id": "1"}}

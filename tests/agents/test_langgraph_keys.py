@@ -19,8 +19,8 @@ from langgraph.types import Command, RetryPolicy, Send, interrupt
 from osprotocol import current_step, testing, workflow
 from osprotocol.agents.langchain import Durable
 from tests.agents.langchain_model import Scripted, calls
+from tests.agents.langgraph_flows import finish, flow_of, yes
 from tests.agents.suite.langgraph_programs import Log, chain
-from tests.agents.test_langgraph import flow_of
 from tests.patience import PATIENCE_S
 from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout
 
@@ -39,18 +39,6 @@ class Bank(dict):
     @property
     def paid(self):
         return sorted(self.values())
-
-
-def yes(request):
-    return request.respond(True, by="ann")
-
-
-async def finish(flow):
-    async with testing.connect(always_park=True):
-        execution = await flow.start()
-        await execution.attend(yes)
-        await execution.result
-        return [one.message for one in await execution.read_logs()]
 
 
 def asks_for(orders, id=None):

@@ -16,8 +16,7 @@ from langgraph.types import RetryPolicy
 from osprotocol import testing, workflow
 from osprotocol.agents.langchain import Durable
 from osprotocol.agents.langgraph import run_graph
-from tests.agents.test_langgraph_agents import GO, errors_as_text, in_turns
-from tests.agents.test_langgraph_timeouts import paying
+from tests.agents.langgraph_nodes import GO, errors_as_text, in_turns, paying
 from tests.patience import PATIENCE_S
 
 pytestmark = pytest.mark.agents

@@ -6,7 +6,7 @@ from langgraph.types import Command, interrupt
 
 from osprotocol import Context, current_step, testing, workflow
 from osprotocol.agents.langgraph import run_graph
-from tests.agents.test_decisions import question_of
+from tests.agents.decisions import question_of
 
 pytestmark = pytest.mark.agents
 

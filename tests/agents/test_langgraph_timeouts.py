@@ -7,7 +7,6 @@ import threading
 from pathlib import Path
 
 import pytest
-from langchain.agents import create_agent
 from langchain.agents.middleware import (
     ModelFallbackMiddleware,
     ModelRetryMiddleware,
@@ -16,15 +15,14 @@ from langchain.agents.middleware import (
 )
 from langchain_core.messages import AIMessage, AIMessageChunk
 from langchain_core.outputs import ChatGenerationChunk
-from langgraph.graph import START, MessagesState, StateGraph
 
 from osprotocol import Retry, current_step, testing, workflow
 from osprotocol.agents.langchain import Durable
 from osprotocol.agents.langgraph import run_graph
 from osprotocol.errors import StepTimedOutError
+from tests.agents.decisions import question_of
 from tests.agents.langchain_model import Scripted
-from tests.agents.test_decisions import question_of
-from tests.agents.test_langgraph_agents import GO, errors_as_text, flow_of, in_turns
+from tests.agents.langgraph_nodes import GO, errors_as_text, flow_of, graph_of, paying
 from tests.patience import PATIENCE_S
 from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout
 
@@ -72,15 +70,6 @@ class Service:
 @pytest.fixture
 def service():
     return Service()
-
-
-def graph_of(model, tools, *middleware):
-    agent = create_agent(model, tools, middleware=middleware)
-    return StateGraph(MessagesState).add_node("clerk", agent).add_edge(START, "clerk").compile()
-
-
-def paying(pay, *middleware):
-    return flow_of(graph_of(in_turns(("pay", {})), [pay], *middleware))
 
 
 def fallback():

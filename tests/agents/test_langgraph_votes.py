@@ -10,9 +10,8 @@ from langgraph.types import interrupt
 
 from osprotocol import connect, testing, workflow
 from osprotocol.errors import RequestClosedError, RequestNotFoundError
+from tests.agents.langgraph_flows import IN_STEPS, REPLAYED, flow_of
 from tests.agents.suite.langgraph_programs import Log, chain
-from tests.agents.test_langgraph import flow_of
-from tests.agents.test_langgraph_answers import IN_STEPS, REPLAYED
 from tests.patience import PATIENCE_S
 from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout
 

@@ -28,10 +28,10 @@ from osprotocol.agents.langgraph import run_graph
 from osprotocol.agents.openai import run_agent
 from osprotocol.agents.pydantic_ai import Durable
 from tests.agents import claude_program, mcp_database_program
+from tests.agents.claude_shop import _clean as _clean
+from tests.agents.claude_shop import pay, shop, turn
+from tests.agents.decisions import question_of
 from tests.agents.suite import call, in_turn
-from tests.agents.test_claude_calls import _clean as _clean
-from tests.agents.test_claude_calls import pay, shop, turn
-from tests.agents.test_decisions import question_of
 
 pytestmark = [pytest.mark.agents, pytest.mark.filterwarnings("ignore:.*langchain.mcp.*beta")]
 

@@ -12,7 +12,6 @@ from pathlib import Path
 from typing import Any
 
 import httpx2
-import mcp_types
 import pytest
 from agents import (
     Agent,
@@ -29,10 +28,8 @@ from agents import (
     function_tool,
     get_current_trace,
     handoff,
-    set_tracing_disabled,
 )
 from agents.exceptions import MaxTurnsExceeded
-from agents.mcp import MCPServer
 from agents.testing import ModelCall, ModelStep, ScriptedModel, assistant_message, function_call
 from agents.tracing.provider import DefaultTraceProvider
 from openai import AsyncOpenAI, InternalServerError
@@ -43,6 +40,7 @@ from osprotocol.agents.openai import run_agent
 from osprotocol.errors import RunFailedError
 from osprotocol.protocol.run import RunOptions, RunStatus
 from tests.agents import killing
+from tests.agents.openai_flows import Weather, flow_of, scripted
 from tests.agents.openai_program import LABELS, RESULT, outputs
 from tests.agents.suite.scripts import edit_notice, rejection
 from tests.conformance.scenarios.embedded import EmbeddedHarness
@@ -52,29 +50,6 @@ from tests.patience import PATIENCE_S
 pytestmark = pytest.mark.agents
 everywhere = pytest.mark.parametrize("always_park", [False, True], ids=["in-memory", "parked"])
 """A run that waits stays in memory, or leaves it at each wait."""
-set_tracing_disabled(True)
-
-
-def scripted(h: Harness, name: str, *turns: Any) -> ScriptedModel:
-    """A model that calls tools, and then tells what they gave. Each request is noted in the ledger."""
-
-    def answer(call: ModelCall) -> Any:
-        items: Any = [] if isinstance(call.input, str) else call.input
-        turn = sum(item.get("type") == "function_call_output" and item["call_id"].startswith(name) for item in items)
-        h.ledger.append(f"{name} {turn}")
-        found = next((one for first, one in turns if first == turn), None)
-        return found or [assistant_message("|".join(outputs(call)) or "done")]
-
-    return ScriptedModel([ModelStep.respond(answer)] * 20)
-
-
-def flow_of(h: Harness, agent: Agent[Any], **options: Any) -> Any:
-    """A workflow that runs an agent."""
-
-    async def flow(ctx: Context) -> str:
-        return str((await run_agent(ctx, agent, "Go.", **options)).final_output)
-
-    return h.define(flow)
 
 
 def noting(h: Harness, name: str) -> Any:
@@ -163,33 +138,6 @@ async def test_agents_that_agents_call_are_durable_too(always_park: bool) -> Non
         assert sorted(h.ledger) == sorted(
             ["booked oslo", "booked rome", "clerk 0", "clerk 2", "closer 0", "oslo 0", "oslo 1", "rome 0", "rome 1"]
         )
-
-
-class Weather(MCPServer):
-    """A server of MCP with one tool, which notes its calls in the ledger."""
-
-    def __init__(self, h: Harness) -> None:
-        super().__init__()
-        self._h = h
-
-    @property
-    def name(self) -> str:
-        return "weather"
-
-    async def connect(self) -> None: ...
-
-    async def cleanup(self) -> None: ...
-
-    async def list_tools(self, run_context: Any = None, agent: Any = None) -> list[Any]:
-        return [mcp_types.Tool(name="ask", input_schema={"type": "object", "properties": {}})]
-
-    async def call_tool(self, tool_name: str, arguments: Any, meta: Any = None) -> Any:
-        text = await self._h.note(f"weather {current_step().attempt}")
-        return mcp_types.CallToolResult(content=[mcp_types.TextContent(type="text", text=text)])
-
-    async def list_prompts(self) -> Any: ...
-
-    async def get_prompt(self, name: str, arguments: Any = None) -> Any: ...
 
 
 async def test_tools_of_mcp_servers_are_steps_too() -> None:

@@ -8,7 +8,7 @@ import pytest
 
 from tests.agents.pages import blocks_in, check_block, clerk
 from tests.agents.suite.provider import Provider
-from tests.docs.test_blocks import Block
+from tests.docs.blocks import Block
 
 pytestmark = pytest.mark.agents
 MODEL_BY_PAGE = {"openai.md": "gpt-4o", "pydantic-ai.md": "openai:gpt-4o"}

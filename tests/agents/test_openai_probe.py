@@ -7,14 +7,14 @@ import agents
 import pytest
 from agents.mcp import MCPUtil
 from agents.run_internal import tool_actions
-from agents.testing import function_call
+from agents.testing import ScriptedModel, function_call
 
 from osprotocol.agents import Ask
 from osprotocol.agents._openai import probe
 from osprotocol.agents.openai import run_agent
-from tests.agents.test_decisions import question_of
-from tests.agents.test_internals import check_failure
-from tests.agents.test_openai import ScriptedModel, Weather, flow_of, scripted
+from tests.agents.decisions import question_of
+from tests.agents.missing_internals import check_failure
+from tests.agents.openai_flows import Weather, flow_of, scripted
 from tests.conformance.scenarios.embedded import EmbeddedHarness
 
 pytestmark = pytest.mark.agents

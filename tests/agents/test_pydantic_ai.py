@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator
 from datetime import timedelta
 from getpass import getuser
 from typing import Any
@@ -12,10 +12,10 @@ import pytest
 from pydantic_ai import Agent, CallDeferred, RunContext
 from pydantic_ai.capabilities import HandleDeferredToolCalls, RetryOnModelErrors
 from pydantic_ai.exceptions import ModelHTTPError, ModelUnavailableError, UsageLimitExceeded
-from pydantic_ai.messages import ModelMessage, ModelRequest, ModelResponse, TextPart, ToolCallPart, ToolReturnPart
+from pydantic_ai.messages import ModelMessage
 from pydantic_ai.models.function import AgentInfo, FunctionModel
 from pydantic_ai.tools import DeferredToolRequests
-from pydantic_ai.usage import RequestUsage, UsageLimits
+from pydantic_ai.usage import UsageLimits
 
 from osprotocol import ApprovalConfig, Budget, Context, current_step, step
 from osprotocol.agents import Allow, Ask, Deny
@@ -24,61 +24,15 @@ from osprotocol.agents.pydantic_ai import Durable
 from osprotocol.errors import RunFailedError
 from osprotocol.protocol.run import RunOptions, RunStatus
 from tests.agents import killing
+from tests.agents.pydantic_ai_flows import call, hosting, noting, scripted
 from tests.agents.pydantic_ai_program import LABELS, RESULT
 from tests.agents.suite.scripts import edit_notice, rejection
 from tests.conformance.scenarios.embedded import EmbeddedHarness
-from tests.conformance.scenarios.harness import Harness, Latch
+from tests.conformance.scenarios.harness import Latch
 
 pytestmark = pytest.mark.agents
 everywhere = pytest.mark.parametrize("always_park", [False, True], ids=["in-memory", "parked"])
 """A run that waits stays in memory, or leaves it at each wait."""
-Turn = Sequence[ToolCallPart] | Exception
-
-
-def call(name: str, number: int = 0, /, **arguments: Any) -> ToolCallPart:
-    return ToolCallPart(name, arguments, f"{name}-{number}")
-
-
-def scripted(h: Harness, *turns: Turn) -> FunctionModel:
-    """A model that calls tools, and then tells what the last of them gave. Each request is noted in the ledger."""
-    left = {turn: one for turn, one in enumerate(turns) if isinstance(one, Exception)}
-
-    # A sync function would run in a thread, which `h.settle` does not wait for.
-    async def answer(messages: list[ModelMessage], info: AgentInfo) -> ModelResponse:
-        turn = sum(isinstance(message, ModelResponse) for message in messages)
-        h.ledger.append(f"model {turn}")
-        if turn in left:
-            raise left.pop(turn)
-        found = turns[turn] if turn < len(turns) else ()
-        if found and not isinstance(found, Exception):
-            return ModelResponse(list(found), usage=RequestUsage(input_tokens=100, output_tokens=10))
-        return ModelResponse([TextPart("|".join(returned(messages[-1])))])
-
-    return FunctionModel(answer)
-
-
-def returned(message: ModelMessage) -> list[str]:
-    """What the tools gave that a message tells of."""
-    parts = message.parts if isinstance(message, ModelRequest) else []
-    return [str(part.content) for part in parts if isinstance(part, ToolReturnPart)] or ["done"]
-
-
-def hosting(h: Harness, agent: Agent[Any, str], **options: Any) -> Any:
-    """A workflow that runs an agent."""
-
-    async def flow(ctx: Context) -> str:
-        return (await ctx.host(agent.run("Go.", **options))).output
-
-    return h.define(flow)
-
-
-def noting(h: Harness, name: str) -> Any:
-    """A tool that leaves its name in the ledger."""
-
-    async def note() -> str:
-        return await h.note(name)
-
-    return note
 
 
 def test_a_death_at_any_commit_repeats_nothing_that_is_stored() -> None:

@@ -19,8 +19,8 @@ from pydantic_ai.usage import RequestUsage, RunUsage
 from osprotocol import Retry, current_context
 from osprotocol.agents import Allow, Ask, Deny
 from osprotocol.agents.pydantic_ai import Durable
+from tests.agents.pydantic_ai_flows import call, hosting, noting, scripted
 from tests.agents.suite.scripts import rejection
-from tests.agents.test_pydantic_ai import call, hosting, noting, scripted
 from tests.conformance.scenarios.embedded import EmbeddedHarness
 from tests.patience import PATIENCE_S
 from tests.releases.catalog import environment_of, is_in_history, shared_checkout

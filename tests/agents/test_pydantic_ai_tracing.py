@@ -8,7 +8,7 @@ from pydantic_ai.capabilities import Instrumentation
 
 from osprotocol.agents import Ask
 from osprotocol.agents.pydantic_ai import Durable
-from tests.agents.test_pydantic_ai import call, hosting, scripted
+from tests.agents.pydantic_ai_flows import call, hosting, scripted
 from tests.conformance.scenarios.embedded import EmbeddedHarness
 from tests.tracing.recording import traces  # noqa: F401
 

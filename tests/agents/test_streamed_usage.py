@@ -14,11 +14,11 @@ from osprotocol.agents.langchain import Durable, durable_model
 from osprotocol.agents.langgraph import run_graph
 from osprotocol.agents.openai import run_agent, run_streamed
 from tests.agents import decisions_program
+from tests.agents.decisions import model as model
+from tests.agents.decisions import provider as provider
 from tests.agents.suite import apis, call, in_turn
 from tests.agents.suite.langgraph_programs import Log, chain
 from tests.agents.suite.scripts import Broken, Failure
-from tests.agents.test_decisions import model as model
-from tests.agents.test_decisions import provider as provider
 
 pytestmark = pytest.mark.agents
 

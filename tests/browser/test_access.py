@@ -2,36 +2,20 @@
 
 import re
 from collections.abc import Iterator
-from typing import Any
 
 import pytest
 from axe_playwright_python.base import AXE_SCRIPT  # type: ignore[import-untyped]
-from playwright.async_api import Page, expect
+from playwright.async_api import expect
 
 from tests.browser import flows
+from tests.browser.accessibility import violations
 from tests.browser.conftest import opened_desk
 from tests.browser.desk import EVERY_ROLE, Desk, until_open
+from tests.browser.gestures import asked, press, request_path
 from tests.browser.house import House
-from tests.browser.test_answering import asked, press, request_path
 from tests.server import families
 
-SERIOUS = ("serious", "critical")
-
-
 COLOURS = {"type": "rule", "values": ["color-contrast", "link-in-text-block"]}
-
-
-async def violations(page: Page, only: dict[str, Any] | None = None) -> list[str]:
-    """What is serious, with the elements that it is about."""
-    report: dict[str, Any] = await page.evaluate(
-        "options => axe.run(options)", {"resultTypes": ["violations"], **({"runOnly": only} if only else {})}
-    )
-    return [
-        f"{page.url}: {found['id']} ({found['help']}): {node['html'][:160]} {node.get('failureSummary', '')[:200]}"
-        for found in report["violations"]
-        if found["impact"] in SERIOUS
-        for node in found["nodes"][:5]
-    ]
 
 
 async def furnish(desk: Desk) -> dict[str, str]:

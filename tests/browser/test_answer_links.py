@@ -9,8 +9,7 @@ from playwright.async_api import Page, Request, expect
 from osprotocol import Execution
 from tests.browser import flows
 from tests.browser.desk import Desk, until_open
-from tests.browser.test_answering import asked, decide
-from tests.browser.test_signing_in import PASSWORD, ada_with_password, sign_in_with
+from tests.browser.gestures import PASSWORD, ada_with_password, asked, decide, sign_in_with
 
 PHONE: dict[str, Any] = {"viewport": {"width": 390, "height": 844}, "is_mobile": True, "has_touch": True}
 

@@ -4,42 +4,14 @@ import asyncio
 import re
 import sys
 from pathlib import Path
-from typing import Any
 
 import pytest
-from playwright.async_api import Locator, Page, expect
+from playwright.async_api import expect
 
 from osprotocol import Execution
 from tests.browser import flows
 from tests.browser.desk import Desk, until_open
-
-
-async def asked(desk: Desk, **given: Any) -> Execution[str]:
-    """A run that waits for a decision."""
-    execution = await desk.client.create_run(flows.ask, flows.Ask(**given)).start()
-    await until_open(execution)
-    return execution
-
-
-def request_path(execution: Execution[Any]) -> str:
-    return f"/requests/{execution.requests[0].id}"
-
-
-async def press(page: Page, name: str) -> None:
-    await page.get_by_role("button", name=re.compile(rf"^\W*{name}\b")).first.click()
-
-
-async def open_sheet(page: Page, word: str) -> Locator:
-    """Approve… or Reject…; gives the sheet that asks for the reason."""
-    await page.get_by_role("link", name=f"{word}…").click()
-    return page.get_by_role("dialog")
-
-
-async def decide(page: Page, word: str, reason: str = "") -> None:
-    """Approve or Reject, in two steps."""
-    sheet = await open_sheet(page, word)
-    await sheet.get_by_label(re.compile("^Reason")).fill(reason)
-    await press(page, word)
+from tests.browser.gestures import asked, decide, open_sheet, press, request_path
 
 
 async def test_an_approval_from_the_inbox_lets_the_run_go_on(desk: Desk) -> None:

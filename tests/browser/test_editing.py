@@ -12,7 +12,7 @@ from pydantic import BaseModel
 
 from osprotocol import Context, Execution, workflow
 from tests.browser.desk import Desk, until_open
-from tests.browser.test_answering import open_sheet, press, request_path
+from tests.browser.gestures import open_sheet, press, request_path
 from tests.server.console.models import exactly, generated
 
 

@@ -5,7 +5,7 @@ import re
 from playwright.async_api import expect
 
 from tests.browser.desk import Desk
-from tests.browser.test_answering import asked
+from tests.browser.gestures import asked
 
 
 async def test_a_run_is_found_by_keys_alone(desk: Desk) -> None:

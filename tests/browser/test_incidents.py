@@ -11,8 +11,8 @@ from playwright.async_api import expect
 
 from osprotocol import Context, connect, step, task, workflow
 from osprotocol._foundation.clock import SystemClock
+from tests.browser.accessibility import violations
 from tests.browser.desk import until_open
-from tests.browser.test_access import violations
 from tests.server.incidents import HOURLY, history_sql
 
 

@@ -10,7 +10,7 @@ from osprotocol import Execution, RunOptions
 from tests.browser import flows
 from tests.browser.corpus import COMPOSITES, CORPUS, HIDDEN
 from tests.browser.desk import Desk, until_open
-from tests.browser.test_answering import asked, decide, request_path
+from tests.browser.gestures import asked, decide, request_path
 
 # The page's text as its writer wrote it: each mark of a hidden character stands for that character again.
 TEXT_OF_PAGE = r"""() => {

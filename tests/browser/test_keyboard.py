@@ -6,7 +6,7 @@ from playwright.async_api import expect
 
 from tests.browser import flows
 from tests.browser.desk import Desk, until_open
-from tests.browser.test_answering import asked, request_path
+from tests.browser.gestures import asked, request_path
 
 
 async def test_keys_lead_from_home_to_a_decision(desk: Desk) -> None:

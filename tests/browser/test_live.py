@@ -13,7 +13,7 @@ from playwright.async_api import expect
 from osprotocol import RunStatus
 from tests.browser import flows
 from tests.browser.desk import Desk, sign_out
-from tests.browser.test_answering import asked, decide, open_sheet, press
+from tests.browser.gestures import asked, decide, open_sheet, press
 from tests.server import families
 
 

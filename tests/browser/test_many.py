@@ -9,7 +9,7 @@ from playwright.async_api import expect
 from osprotocol._foundation.clock import monotonic_s
 from tests.browser import flows
 from tests.browser.desk import Desk
-from tests.browser.test_answering import asked, decide
+from tests.browser.gestures import asked, decide
 
 
 @pytest.mark.long

@@ -7,18 +7,7 @@ import re
 from playwright.async_api import Page, expect
 
 from tests.browser.desk import Desk
-from tests.server.outbound.test_push import AUTH, BROWSER
-
-# No push service can be reached here: the browser gives an address as if there were one.
-SUBSCRIBED = f"""
-const plain = (text) => atob(text.replaceAll("-", "+").replaceAll("_", "/"));
-const data = (text) => Uint8Array.from(plain(text), (one) => one.charCodeAt(0));
-PushManager.prototype.subscribe = async (options) => {{
-  if (options.applicationServerKey.length !== 65) throw new Error("no key");
-  const keys = {{ p256dh: data("{BROWSER}"), auth: data("{AUTH}") }};
-  return {{ endpoint: "https://push.example/1", getKey: (name) => keys[name].buffer }};
-}};
-"""
+from tests.server.outbound.subscriptions import AUTH, BROWSER, SUBSCRIBED
 
 # `self.shown` resolves when the browser has accepted a notification. Polling `getNotifications` would race with that.
 WATCH_NOTIFICATIONS = """() => {

@@ -10,10 +10,14 @@ from osprotocol import connect
 from osprotocol.server.serve import make_known
 from tests.browser import flows
 from tests.browser.desk import EVERY_ROLE, PATIENCE_MS, Watch, sign_out, until_open
-from tests.browser.test_answering import decide
-from tests.browser.test_phone import SUBSCRIBED
-from tests.deploy.test_nginx import MOUNTS, keys, site  # noqa: F401 - a fixture
+from tests.browser.gestures import decide
+from tests.deploy.nginx import (
+    MOUNTS,
+    keys,  # noqa: F401 - a fixture
+    site,
+)
 from tests.served import Served
+from tests.server.outbound.subscriptions import SUBSCRIBED
 from tests.services.opening import ahead
 
 TARGETS = """() => ["href", "src", "action", "formaction"].flatMap((name) =>

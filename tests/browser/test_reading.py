@@ -7,7 +7,7 @@ from playwright.async_api import Page, expect
 
 from osprotocol import Context, File, Link, workflow
 from tests.browser.desk import Desk, until_open
-from tests.browser.test_answering import asked, decide, open_sheet, press, request_path
+from tests.browser.gestures import asked, decide, open_sheet, press, request_path
 
 LONG = {"text": "word " * 400, "rows": [{"name": f"row {number}", "amount": number} for number in range(40)]}
 

@@ -8,30 +8,17 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
-from playwright.async_api import Browser, Page, expect
+from playwright.async_api import Browser, expect
 
-from osprotocol.server.auth.passwords import hash_password
 from tests.browser import flows
-from tests.browser.desk import EVERY_ROLE, Desk
-
-PASSWORD = "correct horse battery staple"
+from tests.browser.desk import Desk
+from tests.browser.gestures import PASSWORD, ada_with_password, sign_in_with
 
 
 async def link_for(desk: Desk, name: str) -> str:
     await desk.person(name)
     secret = await desk.services.links.create_sign_in(name, datetime.now(UTC) + timedelta(minutes=5), by="test")
     return f"/sign-in?code={secret}"
-
-
-async def ada_with_password(desk: Desk) -> None:
-    hashed = await asyncio.to_thread(hash_password, PASSWORD)
-    await desk.services.users.add("ada", EVERY_ROLE, password_hash=hashed, by="test")
-
-
-async def sign_in_with(page: Page, name: str, password: str) -> None:
-    await page.get_by_label(re.compile("name", re.IGNORECASE)).fill(name)
-    await page.get_by_label(re.compile("password", re.IGNORECASE)).fill(password)
-    await page.get_by_role("button", name=re.compile("Sign in")).click()
 
 
 async def test_a_password_opens_the_page_that_was_asked_for(desk: Desk) -> None:

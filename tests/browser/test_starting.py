@@ -7,7 +7,7 @@ from playwright.async_api import Page, Route, expect
 
 from tests.browser import flows
 from tests.browser.desk import Desk
-from tests.browser.test_answering import press
+from tests.browser.gestures import press
 
 
 async def fill_order(page: Page) -> None:

@@ -15,7 +15,7 @@ from osprotocol import RunStatus
 from osprotocol.server.console.pages import many
 from tests.browser import flows
 from tests.browser.desk import EVERY_ROLE, Desk
-from tests.browser.test_answering import asked, press
+from tests.browser.gestures import asked, press
 
 
 async def test_many_runs_are_cancelled_after_one_question(desk: Desk) -> None:

@@ -8,7 +8,7 @@ import signal
 import subprocess
 
 from tests.browser.desk import PATIENCE_MS
-from tests.docs.test_terminals import environment
+from tests.docs.terminals import environment
 from tests.docs.tutorial import Reader
 
 

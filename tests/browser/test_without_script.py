@@ -7,7 +7,7 @@ from playwright.async_api import Page, expect
 from osprotocol import RunStatus
 from tests.browser import flows
 from tests.browser.desk import Desk, sign_out, until_open
-from tests.browser.test_answering import asked, decide, press, request_path
+from tests.browser.gestures import asked, decide, press, request_path
 
 
 async def plain_page(desk: Desk) -> Page:

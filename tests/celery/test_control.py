@@ -1,31 +1,17 @@
 """Revoking tasks, and health checks."""
 
-import os
 import signal
 
 import pytest
 
 from tests.celery.conftest import bridge_only
+from tests.celery.controls import is_alive, revoke
 from tests.celery.site import PATIENCE_S
-
-
-def revoke(site, id, **options):
-    """Celery's worker handles commands in order, so it knows of the revocation once it answers a ping."""
-    site.evaluate("app.control.revoke(id, **options)", id=id, options=options)
-    assert site.ping()
 
 
 def assert_discarded(site, id):
     assert not site.noted("task_revoked", id).terminated
     assert (site.outcome(id).state, site.tries(id)) == ("REVOKED", 0)
-
-
-def is_alive(pid):
-    try:
-        os.kill(pid, 0)
-    except ProcessLookupError:
-        return False
-    return True
 
 
 def test_revoked_tasks_that_wait_for_a_process_never_run(site):

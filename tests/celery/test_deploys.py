@@ -6,9 +6,7 @@ import signal
 import pytest
 
 from tests.celery.conftest import bridge_only, sqlite_only
-from tests.celery.test_control import is_alive, revoke
-from tests.celery.test_runs import run_of
-from tests.celery.test_stopping import question
+from tests.celery.controls import is_alive, question, revoke, run_of
 
 REMAPPED = {"environment": {"REMAP_SIGTERM": "SIGQUIT"}}
 NOTES_DELIVERIES = """

@@ -12,8 +12,8 @@ from uuid import uuid4
 import pytest
 
 from tests.celery.conftest import bridge_only, sqlite_only
+from tests.celery.controls import run_of
 from tests.celery.site import PATIENCE_S
-from tests.celery.test_runs import run_of
 
 NAME = "Rechnung {prüfen}"
 UNUSUAL = {

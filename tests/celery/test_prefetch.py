@@ -6,7 +6,7 @@ import pytest
 
 from osprotocol._runtime.core.pools.slots import Slots
 from tests.celery.conftest import bridge_only, sqlite_only
-from tests.celery.test_runs import run_of
+from tests.celery.controls import run_of
 from tests.processes.waiting import until_it
 
 ALWAYS_AHEAD = """

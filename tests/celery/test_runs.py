@@ -8,6 +8,7 @@ import httpx2
 import pytest
 
 from tests.celery.conftest import bridge_only, sqlite_only
+from tests.celery.controls import run_of
 from tests.patience import PATIENCE_S
 from tests.processes.waiting import until_it
 from tests.served import Served
@@ -30,13 +31,6 @@ def hold_and_fail(self):
 async def send_from_the_loop() -> str:
     return add.delay(2, 3).id
 """
-
-
-async def run_of(client, id, *, ended=True):
-    run = await client.get((await client.runs(label=f"celery-id={id}")).items[0].id)
-    if ended:
-        await run.wait(PATIENCE_S)
-    return run
 
 
 async def page_of(client, run, role="admin"):

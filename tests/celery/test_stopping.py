@@ -6,16 +6,7 @@ import time
 
 from osprotocol._foundation.limits import SHUTDOWN_GRACE_MS
 from tests.celery.conftest import bridge_only, once_in_ci
-from tests.processes.waiting import until_it
-
-
-async def question(client):
-    async def found():
-        return (await client.requests(kind="attention")).items
-
-    await until_it(found)
-    (request,) = await found()
-    return request
+from tests.celery.controls import question
 
 
 def test_a_shutdown_waits_for_a_long_task_and_leaves_the_rest_to_the_next_worker(new_site):

@@ -5,8 +5,7 @@ import pytest
 from tests.conformance.scenarios import SCENARIOS, Scenario
 from tests.conformance.scenarios.harness import CALLBACKS
 from tests.conformance.scenarios.http import HttpHarness
-
-POSSIBLE = [scenario for scenario in SCENARIOS if scenario.needs <= HttpHarness.capabilities]
+from tests.conformance.subsets import POSSIBLE
 
 # Functions do not travel: who starts a run over HTTP cannot give it any (contract, section 9).
 NOT_OVER_HTTP = {

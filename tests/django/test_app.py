@@ -7,8 +7,7 @@ import sys
 
 import pytest
 
-from tests.django.store import environment, facts_of, python
-from tests.django.test_connections import WITHOUT_APP
+from tests.django.store import WITHOUT_APP, environment, facts_of, python
 from tests.patience import PATIENCE_S
 
 pytestmark = pytest.mark.slow

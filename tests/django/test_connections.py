@@ -2,11 +2,9 @@
 
 import pytest
 
-from tests.django.store import facts_of
+from tests.django.store import WITHOUT_APP, facts_of
 
 pytestmark = pytest.mark.slow
-
-WITHOUT_APP = {"INSTALLED_APPS": ["tests.django.store"], "TASKS": None}
 
 
 @pytest.fixture(scope="module")

@@ -15,7 +15,8 @@ from typing import Any
 import httpx2
 import pytest
 
-from tests.docs.test_blocks import ROOT, blocks_of
+from tests.docs.blocks import blocks_of
+from tests.files import ROOT
 from tests.patience import PATIENCE_S
 
 BIN = Path(sys.executable).parent

@@ -10,7 +10,8 @@ import sys
 import pytest
 
 from tests.cli.terminal import OnTerminal, osp_process
-from tests.docs.test_blocks import ROOT, blocks_of
+from tests.docs.blocks import blocks_of
+from tests.files import ROOT
 
 pytestmark = pytest.mark.slow
 

@@ -8,83 +8,30 @@ import re
 import shutil
 import subprocess
 import sys
-from collections.abc import Iterator
-from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
 
-from tests.files import documents
+from tests.docs.blocks import (
+    DOCUMENTS,
+    PYTHON,
+    README,
+    Block,
+    all_blocks,
+    check_output,
+    output_of_python,
+)
+from tests.files import ROOT
 from tests.patience import PATIENCE_S
 
-ROOT = Path(__file__).resolve().parents[2]
 CELL_RUNNER = Path(__file__).with_name("run_cell.py")
-DOCUMENTS = documents()
-FENCE = re.compile(
-    r"(?:^<!-- (?P<mark>[^\n]*?) -->\n+)?^```(?P<language>\w*)\n(?P<code>.*?)^```$", re.MULTILINE | re.DOTALL
-)
-HEADING = re.compile(r"^#+ (.+)$", re.MULTILINE)
 MARKS = re.compile(r"continues|not run: .+|prints|run|fails|file: [\w.]+|terminal [12]|generated: .+")
 # What a block finds below `src`: a part, since one of them takes its time over every file.
 SOURCES = "src/osprotocol/_runtime"
 
 
-@dataclass
-class Block:
-    """A fenced block: its code with what it continues, and what it has to print."""
-
-    document: str
-    line: int
-    language: str
-    mark: str
-    code: str
-    heading: str = ""
-    prints: list[str] = field(default_factory=list)
-    files: dict[str, str] = field(default_factory=dict)
-
-    def __str__(self) -> str:
-        return f"{self.document}:{self.line}"
-
-
-def blocks_of(path: Path) -> list[Block]:
-    """The blocks of a document, those that only say what another prints joined to it."""
-    text = path.read_text(encoding="utf-8")
-    found: list[Block] = []
-    files: dict[str, str] = {}
-    headings, prose_start = [""], 0
-    for match in FENCE.finditer(text):
-        headings += HEADING.findall(text, prose_start, match.start())
-        prose_start = match.end()
-        line = text.count("\n", 0, match.start("language")) + 1
-        block = Block(path.relative_to(ROOT).as_posix(), line, match["language"], match["mark"] or "", match["code"])
-        if block.mark == "prints":
-            found[-1].prints = block.code.splitlines()
-            continue
-        if block.mark == "continues":
-            before = next(earlier for earlier in reversed(found) if earlier.language == block.language)
-            block.code = before.code + "\n" + block.code
-        if block.mark.startswith("file: "):
-            files[block.mark.removeprefix("file: ")] = block.code
-        block.files = dict(files)
-        block.heading = headings[-1]
-        found.append(block)
-    return found
-
-
-def all_blocks() -> Iterator[Block]:
-    for path in DOCUMENTS:
-        if path.exists():
-            yield from blocks_of(path)
-
-
-FRAMEWORKS = tuple(f"docs/agents/{name}.md" for name in ("claude", "langchain", "langgraph", "openai", "pydantic-ai"))
-"""Pages whose blocks need what only `make test-agents` installs: tests/agents runs them."""
 NOTEBOOKS = "docs/notebooks.md"
 """The only page whose blocks are cells, with `await` at the top level."""
-TUTORIAL = "docs/tutorial.md"
-"""Its blocks depend on each other: tests/browser/test_tutorial.py runs them in order."""
-PYTHON = [one for one in all_blocks() if one.language == "python" and one.document not in (*FRAMEWORKS, TUTORIAL)]
-README = [block for block in PYTHON if block.document == "README.md"]
 SHELL = [block for block in all_blocks() if block.language == "sh" and block.mark == "run"]
 
 
@@ -120,15 +67,6 @@ def runner_of(block: Block) -> list[str]:
     return []
 
 
-def output_of_python(*arguments: str, folder: Path) -> str:
-    done = subprocess.run(
-        [sys.executable, "-W", "error", *arguments],
-        cwd=folder, capture_output=True, text=True, check=False, timeout=PATIENCE_S, stdin=subprocess.DEVNULL,
-    )  # fmt: skip
-    assert done.returncode == 0, done.stderr
-    return done.stdout
-
-
 def test_no_python_block_is_a_syntax_error_as_a_file() -> None:
     for block in all_blocks():
         if block.language == "python" and block.document != NOTEBOOKS:
@@ -152,17 +90,6 @@ def test_a_shell_block_works_when_pasted(block: Block, tmp_path: Path) -> None:
     )  # fmt: skip
     assert done.returncode == 0, done.stderr
     check_output(done.stdout, block)
-
-
-def check_output(output: str, block: Block) -> None:
-    """Compare line by line; `...` stands for anything in a line, and alone in a line for any number of lines."""
-    if not block.prints:
-        return
-    pattern = "".join(
-        r"(?:.*\n)*?" if line.strip() == "..." else re.escape(line.rstrip()).replace(r"\.\.\.", ".*") + r" *\n"
-        for line in block.prints
-    )
-    assert re.fullmatch(pattern, output), f"{block} shows\n{chr(10).join(block.prints)}\nbut printed\n{output}"
 
 
 def test_every_mark_is_known() -> None:

@@ -11,8 +11,8 @@ from pathlib import Path
 import httpx2
 import pytest
 
-from tests.docs.test_blocks import all_blocks
-from tests.docs.test_terminals import wait_for
+from tests.docs.blocks import all_blocks
+from tests.docs.terminals import wait_for
 from tests.patience import PATIENCE_S
 
 APPLICATION = next(block.code for block in all_blocks() if block.mark == "file: refunds.py")

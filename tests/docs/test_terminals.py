@@ -1,24 +1,17 @@
 """The demonstrations in two terminals: a worker in one, the answers from the other, as the documents show them."""
 
-import asyncio
-import os
 import signal
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
-from osprotocol import connect
-from tests.docs.test_blocks import Block, all_blocks
+from tests.docs.blocks import Block, all_blocks
+from tests.docs.terminals import environment, wait_for
 from tests.patience import PATIENCE_S
 
 WORKERS = [block for block in all_blocks() if block.mark == "terminal 1"]
 ANSWERS = [block for block in all_blocks() if block.mark == "terminal 2"]
-
-
-def environment() -> dict[str, str]:
-    return {**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
 
 
 def shell(command: str, folder: Path) -> str:
@@ -28,19 +21,6 @@ def shell(command: str, folder: Path) -> str:
     )  # fmt: skip
     assert done.returncode == 0, f"{command}: {done.stdout}{done.stderr}"
     return done.stdout
-
-
-def wait_for(awaited: str, run_id: str, folder: Path) -> None:
-    """A person looks again until the run waits for that, or has that status."""
-
-    async def look() -> None:
-        async with connect(folder / ".osp" / "runs.db", worker=False) as client, asyncio.timeout(PATIENCE_S):
-            execution = await client.get(run_id)
-            while awaited not in (execution.status, *(waiting.kind for waiting in execution.snapshot.waiting_on)):
-                await asyncio.sleep(0.01)
-                await execution.refresh()
-
-    asyncio.run(look())
 
 
 @pytest.mark.parametrize(("first", "second"), list(zip(WORKERS, ANSWERS, strict=True)), ids=str)

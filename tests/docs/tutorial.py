@@ -6,7 +6,8 @@ import re
 from abc import ABC, abstractmethod
 from itertools import pairwise
 
-from tests.docs.test_blocks import ROOT, TUTORIAL, blocks_of, check_output
+from tests.docs.blocks import TUTORIAL, blocks_of, check_output
+from tests.files import ROOT
 from tests.patience import PATIENCE_S
 
 LINES = (ROOT / TUTORIAL).read_text(encoding="utf-8").splitlines()

@@ -23,6 +23,7 @@ from osprotocol._store import change_feed
 from osprotocol._store import transaction as transactions
 from osprotocol._store.transaction import Transaction
 from osprotocol.errors import CorruptDatabaseError, StoreError
+from tests.engine.flows import waits
 from tests.faults import Faults
 from tests.processes.waiting import until
 from tests.services.opening import engine_of
@@ -32,11 +33,6 @@ from tests.services.opening import engine_of
 async def sleeps(ctx: Context, seconds: int = 5) -> str:
     await ctx.sleep(seconds)
     return "awake"
-
-
-@workflow(name="loops.waits")
-async def waits(ctx: Context) -> str:
-    return await ctx.wait_for_message("word", str, key="k")
 
 
 def deciding(kind: type, *run_ids: str) -> Callable[..., bool]:

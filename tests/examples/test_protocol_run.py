@@ -2,7 +2,7 @@
 
 import re
 
-from tests.docs.test_blocks import output_of_python
+from tests.docs.blocks import output_of_python
 from tests.examples.loading import EXAMPLES
 
 

@@ -18,7 +18,7 @@ from osprotocol.server.http import responses
 from osprotocol.server.routes import people
 from tests.http.gateway import behind_gateway
 from tests.http.servers import Site, defined, site
-from tests.values.test_routes import carried
+from tests.values.journeys import carried
 
 
 class Paid(BaseModel):

@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any
 
 import pytest
 
-from tests.conformance import test_embedded
-from tests.conformance.scenarios import SCENARIOS
 from tests.lab.golden import folder_of, kept, load
 from tests.lab.golden_flows import STAGES
 from tests.releases.catalog import RELEASES
@@ -42,11 +39,3 @@ def test_a_kept_journal_holds_its_stage(name: str, tmp_path: Path) -> None:
         if stage.name == name:
             load(version, stage, tmp_path / f"{version}.db")
             assert f"'{HOLDS[name]}'" in (folder_of(version) / f"{name}.sql").read_text(encoding="utf-8")
-
-
-def test_conformance_runs_lingering_and_parking() -> None:
-    """Each sentence of the contract is checked twice on the embedded engine: in memory, and parked at every wait."""
-    checked: Any = test_embedded.test_the_embedded_engine_keeps_the_sentence
-    marks = {mark.args[0]: mark for mark in checked.pytestmark}
-    assert marks["always_park"].args[1] == [pytest.param(False, marks=pytest.mark.slow), True]
-    assert len(marks["scenario"].args[1]) == len(SCENARIOS) > 100

@@ -10,9 +10,8 @@ import pytest
 
 from tests.lab import mutants
 from tests.lab.__main__ import load
-from tests.lab.bugs import BUGS, Bug, Cases, Node
+from tests.lab.bugs import BUGS, Bug, Cases, Node, pinned_beyond_the_share
 from tests.lab.harness import Harness, Tally, Violation, work
-from tests.lab.test_small_shares import pinned_beyond_the_share
 
 _EVERY_BUG = pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.name)
 

@@ -7,7 +7,7 @@ import pytest
 from osprotocol.workflow import known_workflows
 from tests.gate.rotation import SLICES, current_slice
 from tests.lab.__main__ import NAMES, load
-from tests.lab.bugs import BUGS, Cases
+from tests.lab.bugs import pinned_beyond_the_share
 from tests.lab.harness import check_cases, check_small
 from tests.lab.soak import SECONDS
 
@@ -27,14 +27,6 @@ def _small(monkeypatch):
     for known in list(known_workflows().values()):
         if re.search(r"\.(test_|conformance\.)", known.function.__module__):
             monkeypatch.delitem(known_workflows(), known.name)
-
-
-def pinned_beyond_the_share(harness):
-    """The ranges of cases that mutants name, and that the small share lacks."""
-    named = {bug.caught_by for bug in BUGS if isinstance(bug.caught_by, Cases)}
-    own = sorted((cases.first, cases.count) for cases in named if cases.harness == harness.name)
-    ranges = [range(max(first, harness.small), first + count) for first, count in own]
-    return [numbers for numbers in ranges if numbers]
 
 
 def cases_of_slice(harness, number):

@@ -13,7 +13,7 @@ from osprotocol.server.auth.redaction import redact_request
 from osprotocol.server.channels.slack.messages import data_of
 from tests.browser.desk import until_open
 from tests.served import Served
-from tests.server.console.pages.test_inbox_page import listed
+from tests.server.console.visits import listed
 from tests.server.security.world import world
 
 SECRET = Field(json_schema_extra={"writeOnly": True})

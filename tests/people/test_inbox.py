@@ -9,8 +9,7 @@ from osprotocol.server import eligibility
 from osprotocol.server.channels.messages import compose_message
 from osprotocol.server.console.pages import inbox
 from tests.notifying import asking, office
-from tests.server.console.pages.test_inbox_page import asked, listed
-from tests.server.console.pages.test_run_page import text_of
+from tests.server.console.visits import asked, listed, text_of
 from tests.server.security.world import world
 
 

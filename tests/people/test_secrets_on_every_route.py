@@ -15,7 +15,7 @@ from typing_extensions import TypedDict
 from osprotocol import Context, TerminalError, current_step, step, task, workflow
 from osprotocol.server.console.pages.run_tabs import HISTORY, TABS
 from tests.server.agents.calls import a2a, call
-from tests.server.security.test_routes import declared
+from tests.server.security.permissions import declared
 from tests.server.security.world import ROLES, RawStream, World, world
 
 pytestmark = pytest.mark.slow

@@ -1,10 +1,14 @@
-"""One server for all tests of a process, started with the first that needs it."""
+"""One server for all tests of a process, started with the first that needs it, and empty databases on it."""
 
 import os
+from collections import defaultdict
 from collections.abc import Iterator
 
 import pytest
 
+from osprotocol._postgres.changes import heartbeat, listener
+from osprotocol._postgres.connections.pipeline import Pipeline
+from tests.postgres.harness import empty_databases
 from tests.postgres.server import Server, find_binaries
 
 # Read before the tests' own environment, which has no variables of ours.
@@ -37,3 +41,39 @@ def standby(primary: Server) -> Iterator[Server]:
     assert BINARIES is not None
     with Server(BINARIES, of=primary) as standby:
         yield standby
+
+
+@pytest.fixture(scope="module")
+def database(server):
+    return empty_databases(server.url)
+
+
+@pytest.fixture
+def url(database):
+    with database() as made:
+        yield made
+
+
+@pytest.fixture
+def trips(monkeypatch):
+    """For each application name, the statements of each round trip."""
+    sent, exchange = defaultdict(list), Pipeline.exchange
+
+    def noted(self, statements):
+        name = self._pgconn.parameter_status(b"application_name").decode()
+        sent[name].append([form[0] for form, _, _ in statements])
+        return exchange(self, statements)
+
+    monkeypatch.setattr(Pipeline, "exchange", noted)
+    return sent
+
+
+@pytest.fixture
+def only_when_told(monkeypatch):
+    """Nothing is sent because time passes."""
+    for module, name in (
+        (listener, "HEARTBEAT_INTERVAL_S"),
+        (listener, "_CHECK_EVERY_S"),
+        (heartbeat, "_LATE_AFTER_S"),
+    ):
+        monkeypatch.setattr(module, name, 3_600.0)

@@ -1,10 +1,13 @@
-"""Stores for tests, each as another process would have the database open."""
+"""Stores for tests, each as another process would have the database open, and what a refused one says."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
+
+import psycopg
+import pytest
 
 from osprotocol._foundation.clock import SystemClock
 from osprotocol._lifecycle import commands as c
@@ -13,7 +16,9 @@ from osprotocol._postgres.store import PostgresStore
 from osprotocol._store.interface import CommitBatch
 from osprotocol._store.operations import FunctionOperation
 from osprotocol._store.transaction import Transaction
+from osprotocol.errors import EngineError
 from tests.lifecycle.situations import start_command
+from tests.postgres.server import Server
 
 
 @contextmanager
@@ -73,3 +78,22 @@ def join(store: PostgresStore) -> int:
 def noting(key: int, value: str = "null") -> Callable[[Transaction], Any]:
     """An operation that adds a note to a run."""
     return lambda transaction: transaction.apply(key, c.Note("callback.error", value))
+
+
+def refusal(url: str) -> str:
+    """What opening it says."""
+    with pytest.raises(EngineError) as told:
+        PostgresStore(parse_address(url), SystemClock())
+    line = str(told.value)
+    assert "\n" not in line
+    return line
+
+
+def sql(server: Server, *statements: str) -> None:
+    with psycopg.connect(server.url, autocommit=True) as owner:
+        for statement in statements:
+            owner.execute(statement)
+
+
+async def result_of(client, flow):
+    return await (await client.start(flow)).result

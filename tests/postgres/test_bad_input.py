@@ -17,27 +17,12 @@ from osprotocol._postgres.connections import connection
 from osprotocol._postgres.connections.address import parse_address
 from osprotocol._postgres.store import PostgresStore
 from osprotocol.cli import main
-from osprotocol.errors import EngineError, InvalidOptionError, SchemaTooNewError
+from osprotocol.errors import InvalidOptionError, SchemaTooNewError
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server, free_port
-from tests.postgres.stores import stores
+from tests.postgres.stores import refusal, sql, stores
 
 pytestmark = pytest.mark.postgres
-
-
-def refusal(url: str) -> str:
-    """What opening it says."""
-    with pytest.raises(EngineError) as told:
-        PostgresStore(parse_address(url), SystemClock())
-    line = str(told.value)
-    assert "\n" not in line
-    return line
-
-
-def sql(server: Server, *statements: str) -> None:
-    with psycopg.connect(server.url, autocommit=True) as owner:
-        for statement in statements:
-            owner.execute(statement)
 
 
 def findings(url: str) -> dict[str, tuple[str, str]]:

@@ -1,8 +1,8 @@
 """The blocking client on PostgreSQL."""
 
+# ruff: noqa: F811 - a fixture is imported
 from __future__ import annotations
 
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
@@ -15,16 +15,9 @@ from osprotocol._blocking.background import close_clients
 from osprotocol.errors import IdempotencyConflictError, StoreError, UncommittedRunError
 from tests.blocking.flows import doubled
 from tests.blocking.programs import check_program, check_uwsgi
-from tests.postgres.harness import new_schema
+from tests.postgres.default_database import url  # noqa: F401 - a fixture
 from tests.postgres.server import Server
-from tests.testing.test_frozen_time import check_frozen
-
-
-@pytest.fixture
-def url(server: Server, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
-    monkeypatch.setenv("OSP_URL", url := f"{server.url}?schema={new_schema()}")
-    yield url
-    close_clients()
+from tests.testing.frozen_time import check_frozen
 
 
 def wait_for_a_lock(server: Server) -> None:

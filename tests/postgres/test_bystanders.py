@@ -11,12 +11,10 @@ from osprotocol import RunStatus, connect, task
 from osprotocol._postgres.changes import listener
 from osprotocol._postgres.notify_payload import NotifyPayload, parse_payloads
 from osprotocol._postgres.reads import reader
-from tests.postgres import test_traffic
+from tests.postgres.stores import result_of
 from tests.processes.waiting import until
 
 pytestmark = pytest.mark.postgres
-database, url = test_traffic.database, test_traffic.url
-trips, only_when_told = test_traffic.trips, test_traffic.only_when_told
 
 
 @task(name="bystanders.mail")
@@ -121,7 +119,7 @@ async def test_a_worker_of_another_queue_does_not_search_for_a_run(url, trips):
             await web.start_many(mail, [number])
             await until(lambda heard=heard: other._engine.router._external_commits > heard)
             await other._engine.writer.drain()
-        await test_traffic.result_of(web, report)
+        await result_of(web, report)
     searches = [trip for trip in trips["other"] if "osprotocol.locked" in "".join(trip)]
     assert 0 < len(searches) < 10  # a few when it joins, and one for its own run
 

@@ -10,11 +10,9 @@ from osprotocol._engine import change_router
 from osprotocol._postgres.connections.connection import Connection
 from osprotocol.workflow import known_workflows
 from tests.patience import PATIENCE_S
-from tests.postgres import test_traffic
 from tests.processes.waiting import until
 
 pytestmark = [pytest.mark.postgres, pytest.mark.usefixtures("only_when_told")]
-database, url, only_when_told = test_traffic.database, test_traffic.url, test_traffic.only_when_told
 
 NAME = "callbacks.unannounced"
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.engine.runs.test_chapters import CHECKS, Check
+from tests.engine.runs.chapters import CHECKS, Check
 from tests.postgres.harness import PostgresHarness, SharedClient
 from tests.postgres.server import Server
 

@@ -9,7 +9,7 @@ from osprotocol._postgres.connections.connection import _describe_connect_error
 from tests.certificates import server_context
 from tests.postgres.conftest import BINARIES
 from tests.postgres.server import Server, free_port
-from tests.postgres.test_bad_input import refusal, sql
+from tests.postgres.stores import refusal, sql
 
 
 @pytest.mark.parametrize(

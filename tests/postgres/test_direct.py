@@ -1,5 +1,6 @@
 """A blocking start and a quick result on PostgreSQL need no other thread's help."""
 
+# ruff: noqa: F811 - a fixture is imported
 import asyncio
 import itertools
 import threading
@@ -16,9 +17,7 @@ from osprotocol._blocking.call import BlockingCall
 from osprotocol._postgres.connections.connection import Connection
 from osprotocol._postgres.connections.pipeline import Pipeline
 from osprotocol.errors import IdempotencyConflictError, RunFailedError, RunNotFoundError, StepTimedOutError
-from tests.postgres import test_blocking
-
-url = test_blocking.url
+from tests.postgres.default_database import url  # noqa: F401 - a fixture
 
 
 @task(name="direct.share")

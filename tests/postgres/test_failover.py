@@ -16,6 +16,7 @@ from osprotocol._postgres.connections import failover
 from osprotocol._postgres.connections.address import parse_address
 from osprotocol._postgres.store import PostgresStore
 from osprotocol.errors import EngineError, RunNotFoundError
+from tests.postgres.failover import url_of
 from tests.postgres.server import Server
 from tests.postgres.stores import commit, noting, start
 from tests.processes.programs import Ledger, pair
@@ -40,11 +41,6 @@ def newest_session(server: Server) -> datetime | None:
         found = "SELECT max(backend_start) FROM pg_stat_activity WHERE application_name = 'osprotocol'"
         row = asking.execute(found).fetchone()
     return None if row is None else row[0]
-
-
-def url_of(*servers: Server) -> str:
-    places = ",".join(f"127.0.0.1:{server.port}" for server in servers)
-    return f"postgresql://osp@{places}/postgres?target_session_attrs=read-write&connect_timeout=2"
 
 
 async def test_runs_go_on_without_a_restart(primary: Server, standby: Server, tmp_path: Path) -> None:

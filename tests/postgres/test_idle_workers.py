@@ -11,11 +11,9 @@ from osprotocol import connect, task
 from osprotocol._lifecycle.state import RunState
 from osprotocol._postgres.changes import listener
 from osprotocol._postgres.notify_payload import NotifyPayload
-from tests.postgres import test_traffic
 from tests.processes.waiting import until
 
 pytestmark = pytest.mark.postgres
-database, url, only_when_told = test_traffic.database, test_traffic.url, test_traffic.only_when_told
 
 
 @task(name="idle.mail")

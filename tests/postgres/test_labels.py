@@ -2,11 +2,7 @@
 
 import pytest
 
-from tests.engine.views.test_labels import (
-    found_and_deleted,
-    searched_by_declared_queue,
-    searched_without_inherited_names,
-)
+from tests.engine.views.labels import found_and_deleted, searched_by_declared_queue, searched_without_inherited_names
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
 

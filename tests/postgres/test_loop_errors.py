@@ -6,7 +6,7 @@ import pytest
 from osprotocol import connect
 from osprotocol._postgres.changes import listener
 from osprotocol._postgres.connections import failover
-from tests.engine.test_loop_errors import waits
+from tests.engine.flows import waits
 from tests.faults import Faults
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server

@@ -12,9 +12,9 @@ import pytest
 from osprotocol import Context, connect, workflow
 from osprotocol._postgres.connections import failover
 from osprotocol.errors import RequestNotFoundError, RunNotFoundError, StoreError
+from tests.postgres.failover import fail_over, stop_replicating, url_of
 from tests.postgres.pooler import PGBOUNCER, Pooler
 from tests.postgres.server import Server
-from tests.postgres.test_failover import url_of
 from tests.processes.waiting import until
 from tests.served import Served
 
@@ -29,17 +29,6 @@ def accept_losses_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
 @workflow(name="rewound")
 async def rewound(ctx: Context) -> int:
     return 1
-
-
-def stop_replicating(primary: Server, standby: Server) -> None:
-    standby.stop("immediate")
-    primary.set("synchronous_standby_names", "")
-
-
-def fail_over(primary: Server, standby: Server) -> None:
-    primary.stop("immediate")
-    standby.start()
-    standby.promote()
 
 
 async def drain(items: AsyncIterator[Any], seen: list[Any]) -> None:

@@ -7,7 +7,7 @@ import sys
 from osprotocol import connect
 from tests.patience import PATIENCE_S
 from tests.postgres.harness import new_schema
-from tests.values.test_changed_types import Order, W, connected, deploy, started
+from tests.values.changed_types import Order, W, connected, deploy, started
 
 
 async def test_the_fork_of_a_moved_run_has_the_member_that_was_written(server, tmp_path):

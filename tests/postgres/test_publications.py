@@ -17,9 +17,9 @@ from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
 from tests.releases import databases, dumps
 from tests.releases.catalog import RELEASES, ROOT
+from tests.releases.checkouts import checked_out
+from tests.releases.old_workers import sql, working
 from tests.releases.rolling import flows
-from tests.releases.test_clients import checked_out
-from tests.releases.test_rolling_deploy import sql, working
 
 pytestmark = pytest.mark.postgres
 

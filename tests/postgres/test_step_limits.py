@@ -9,10 +9,9 @@ from osprotocol import Limit, RetryLater, _transfer, connect, task
 from osprotocol._postgres.connections import failover
 from osprotocol._postgres.connections.address import parse_address
 from tests.patience import PATIENCE_S
+from tests.postgres.failover import fail_over, stop_replicating, url_of
 from tests.postgres.harness import new_schema
 from tests.postgres.step_rows import count, is_empty
-from tests.postgres.test_failover import url_of
-from tests.postgres.test_lost_commits import fail_over, stop_replicating
 from tests.processes.waiting import until, until_it
 
 pytestmark = pytest.mark.postgres

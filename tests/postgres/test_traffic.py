@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import json
-from collections import defaultdict
 from datetime import timedelta
 
 import psycopg
@@ -12,57 +11,20 @@ import pytest
 
 from osprotocol import Context, connect, step, workflow
 from osprotocol._lifecycle import commands as c
-from osprotocol._postgres.changes import heartbeat, listener
+from osprotocol._postgres.changes import listener
 from osprotocol._postgres.connections.address import parse_address
 from osprotocol._postgres.connections.connection import Connection
-from osprotocol._postgres.connections.pipeline import Pipeline, SqlStatement
+from osprotocol._postgres.connections.pipeline import SqlStatement
 from osprotocol._postgres.notify_payload import NotifyPayload, parse_payloads
 from osprotocol._postgres.queries import Queries
 from osprotocol._postgres.reads.watermark import Horizon
 from osprotocol._store.queries import ALL_ROWS
-from tests.engine.worker.test_fair_share import BATCHES, check_shares, children, page
+from tests.engine.worker.fair_shares import BATCHES, check_shares, children, page
 from tests.lifecycle.situations import start_command
-from tests.postgres.harness import empty_databases
-from tests.postgres.stores import commit, noting, start, stores, writer_of
+from tests.postgres.stores import commit, noting, result_of, start, stores, writer_of
 from tests.processes.waiting import until
 
 pytestmark = pytest.mark.postgres
-
-
-@pytest.fixture(scope="module")
-def database(server):
-    return empty_databases(server.url)
-
-
-@pytest.fixture
-def url(database):
-    with database() as made:
-        yield made
-
-
-@pytest.fixture
-def trips(monkeypatch):
-    """For each application name, the statements of each round trip."""
-    sent, exchange = defaultdict(list), Pipeline.exchange
-
-    def noted(self, statements):
-        name = self._pgconn.parameter_status(b"application_name").decode()
-        sent[name].append([form[0] for form, _, _ in statements])
-        return exchange(self, statements)
-
-    monkeypatch.setattr(Pipeline, "exchange", noted)
-    return sent
-
-
-@pytest.fixture
-def only_when_told(monkeypatch):
-    """Nothing is sent because time passes."""
-    for module, name in (
-        (listener, "HEARTBEAT_INTERVAL_S"),
-        (listener, "_CHECK_EVERY_S"),
-        (heartbeat, "_LATE_AFTER_S"),
-    ):
-        monkeypatch.setattr(module, name, 3_600.0)
 
 
 @step
@@ -73,10 +35,6 @@ async def act() -> int:
 @workflow(name="traffic")
 async def traffic(ctx: Context) -> int:
     return await ctx.step(act)
-
-
-async def result_of(client, flow):
-    return await (await client.start(flow)).result
 
 
 def define(count):

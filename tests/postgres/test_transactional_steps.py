@@ -7,9 +7,9 @@ from sqlalchemy.orm import sessionmaker
 
 from osprotocol import step
 from tests.postgres.harness import new_schema
+from tests.runtime.receipts.errors import error_of
 from tests.runtime.receipts.libraries import LIBRARIES
 from tests.runtime.receipts.stories import EXPECTED, played
-from tests.runtime.receipts.test_steps import error_of
 
 
 @pytest.fixture

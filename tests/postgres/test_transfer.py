@@ -14,11 +14,11 @@ from osprotocol._postgres.connections.address import parse_address
 from osprotocol.connect import connect_hooked
 from osprotocol.errors import EngineError, StoreError
 from tests.conformance.scenarios.stream import read
+from tests.engine.flows import saying
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
 from tests.processes.waiting import until
-from tests.runtime.core.test_stream import saying
-from tests.server.security.test_call_records import SIZES, back_up_a_retry
+from tests.server.security.call_records import SIZES, back_up_a_retry
 from tests.services.opening import services_of
 
 pytestmark = pytest.mark.postgres

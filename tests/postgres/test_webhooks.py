@@ -15,7 +15,7 @@ from osprotocol.server.outbound.webhooks import WebhookSender
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
 from tests.receiving import Receiving
-from tests.server.outbound.test_webhooks import quick, serving
+from tests.server.outbound.webhooks import quick, serving
 from tests.services.opening import services_of
 
 pytestmark = pytest.mark.postgres

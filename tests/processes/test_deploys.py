@@ -1,10 +1,11 @@
-"""Workers that stop, and old and new ones side by side. `tests/postgres/test_deploys.py` runs these there too."""
+"""Workers that stop, and old and new ones side by side, on both engines."""
 
 import pytest
 from pydantic import BaseModel
 
 from osprotocol import RunStatus, Workflow
-from tests.processes.site import exit_code, named
+from tests.postgres.conftest import server  # noqa: F401 - a fixture
+from tests.processes.site import ENGINES, exit_code, named, site_on
 from tests.processes.waiting import until, until_it
 
 pytestmark = pytest.mark.slow
@@ -87,6 +88,13 @@ async def _sell(ctx, order: Order):
 
 def sell(version):
     return Workflow(_sell, name="sell", version=version)
+
+
+@pytest.fixture(params=ENGINES)
+def site(request, tmp_path):
+    made = site_on(request, tmp_path)
+    yield made
+    made.close()
 
 
 async def events_of(client, execution):

@@ -1,9 +1,10 @@
-"""Messages that only new code waits for, from a sender without any code. `tests/postgres` runs these there too."""
+"""Messages that only new code waits for, from a sender without any code, on both engines."""
 
 import pytest
 
 from tests.patience import PATIENCE_S
-from tests.processes.site import exit_code, named
+from tests.postgres.conftest import server  # noqa: F401 - a fixture
+from tests.processes.site import ENGINES, exit_code, named, site_on
 from tests.processes.waiting import until_it
 
 pytestmark = pytest.mark.slow
@@ -22,6 +23,13 @@ _OLD = _CART.format("")
 _NEW = _CART.format(
     'ctx.wait_for_call("remove"), ctx.wait_for_message("clear"), ctx.wait_for_message("lost", key="order")'
 )
+
+
+@pytest.fixture(params=ENGINES)
+def site(request, tmp_path):
+    made = site_on(request, tmp_path)
+    yield made
+    made.close()
 
 
 async def parked_carts(client, count):

@@ -5,9 +5,9 @@ import pytest
 from osprotocol import __version__
 from tests.postgres.step_rows import count
 from tests.processes.waiting import until
+from tests.releases.checkouts import checked_out
+from tests.releases.old_workers import only_new, only_old, result_of, working
 from tests.releases.rolling import flows
-from tests.releases.test_clients import checked_out
-from tests.releases.test_rolling_deploy import only_new, only_old, result_of, working
 
 pytestmark = pytest.mark.postgres
 

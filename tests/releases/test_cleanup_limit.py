@@ -6,9 +6,9 @@ import pytest
 
 from osprotocol import Cancel, __version__, connect
 from tests.processes.waiting import until
+from tests.releases.checkouts import checked_out, serving
+from tests.releases.old_workers import only_old, sql, working
 from tests.releases.rolling import flows
-from tests.releases.test_clients import checked_out, serving
-from tests.releases.test_rolling_deploy import only_old, sql, working
 
 pytestmark = pytest.mark.slow
 

@@ -1,20 +1,15 @@
 """The real Python client and `osp --url` of each release against today's server, and the other way round."""
 
 import json
-import re
-import subprocess
-import sys
-from contextlib import contextmanager
 
 import pytest
 
-from tests.patience import PATIENCE_S
 from tests.releases import catalog
+from tests.releases.checkouts import checked_out, osp, python, serving
 from tests.releases.clients import REMOTE
 
 pytestmark = pytest.mark.slow
 
-OSP = ("-c", "from osprotocol.cli import main; main()")
 EXPECTED = {
     "values": {"result": 100_000, "step": 100_000, "events": [100_000] * 2, "forked": 100_000, "huge": 2_000_000},
     "inputs": [{"kind": "paid"}, {"data": {"a": 1}}, "1 of tea", {}],
@@ -24,41 +19,6 @@ EXPECTED = {
     "errors": ["IdempotencyConflictError", "RunNotFoundError", "RequestNotFoundError", "WorkerNotFoundError"],
     "lists": [2, 2, 1, 0],
 }
-
-
-def checked_out(release):
-    if not catalog.is_in_history(release):
-        pytest.skip(f"the git history lacks {release}; test_recorded_clients.py stands in")
-    return catalog.shared_checkout(release)
-
-
-def python(environment, *words, code=0):
-    done = subprocess.run(
-        [sys.executable, *words], env=environment, input="", capture_output=True, text=True, timeout=PATIENCE_S
-    )
-    assert done.returncode == code, done.stderr
-    return done.stdout.strip()
-
-
-def osp(environment, *words, code=0):
-    return python(environment, *OSP, *words, code=code)
-
-
-@contextmanager
-def serving(checkout, folder, flows="flows.py"):
-    """`osp serve` of a checkout. Yields the variables with which a client reaches it."""
-    environment, database = catalog.environment_of(checkout), ("--db", folder / "runs.db")
-    osp(environment, *database, "user", "add", "ann", "--role", "admin", "--role", "operator", "--role", "approver")
-    token = osp(environment, *database, "token", "create", "--user", "ann")
-    words = [*OSP, "serve", REMOTE / flows, *database, "--port", "0", "--allow-self-approval"]
-    with subprocess.Popen(
-        [sys.executable, *words], env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
-    ) as server:
-        try:
-            url = next(found[0] for line in server.stdout if (found := re.search(r"http://[\w.]+:\d+", line)))
-            yield {"OSP_URL": url, "OSP_TOKEN": token}
-        finally:
-            server.kill()
 
 
 @pytest.fixture(scope="module", params=catalog.RELEASES)

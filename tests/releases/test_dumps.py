@@ -2,10 +2,9 @@
 
 import pytest
 
-from tests.files import own_files
+from tests.files import HOME_PATH, own_files
 from tests.releases import dumps
 from tests.releases.catalog import RECORDED, RELEASES
-from tests.test_repository import HOME_PATH
 
 SQL = "INSERT INTO runs VALUES ('Ünal\r\n');\n"
 

@@ -8,7 +8,7 @@ import pytest
 from tests.patience import PATIENCE_S
 from tests.postgres.harness import new_schema
 from tests.releases.catalog import ROOT, environment_of
-from tests.releases.test_clients import checked_out
+from tests.releases.checkouts import checked_out
 
 pytestmark = pytest.mark.slow
 

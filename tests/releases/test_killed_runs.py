@@ -7,7 +7,7 @@ import pytest
 
 from tests.patience import PATIENCE_S
 from tests.releases.catalog import RELEASES, ROOT, environment_of
-from tests.releases.test_clients import checked_out
+from tests.releases.checkouts import checked_out
 
 pytestmark = pytest.mark.slow
 

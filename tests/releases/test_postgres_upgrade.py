@@ -16,8 +16,8 @@ from tests.patience import PATIENCE_S
 from tests.postgres.harness import new_schema
 from tests.releases import dumps
 from tests.releases.catalog import RELEASES
+from tests.releases.checkouts import checked_out
 from tests.releases.rolling import flows
-from tests.releases.test_clients import checked_out
 from tests.releases.under_load import add_history, busy_workers, session_on
 
 pytestmark = pytest.mark.postgres

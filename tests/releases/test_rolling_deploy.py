@@ -1,30 +1,25 @@
 """A real worker of a release, running since before the upgrade, never executes a run in a later format."""
 
-import asyncio
-import json
-import subprocess
-import sys
-from contextlib import ExitStack, asynccontextmanager, closing, contextmanager
+from contextlib import ExitStack, closing
 from datetime import timedelta
 from functools import cache
-from pathlib import Path
 
 import apsw
 import psycopg
 import pytest
 
-from osprotocol import __version__, connect
+from osprotocol import __version__
 from osprotocol._engine.views.worker_details import read_worker_details
 from osprotocol._foundation import limits
 from osprotocol._lifecycle.formats import FIRST_FORMAT, NEWEST_FORMAT, SAFE_RECOVERY, SAGAS, STABLE_REPLAY
-from tests.patience import PATIENCE_S
 from tests.postgres.harness import new_schema
 from tests.processes.waiting import until as eventually
 from tests.processes.waiting import until_it
 from tests.releases import catalog, databases
+from tests.releases.checkouts import checked_out
+from tests.releases.old_workers import assert_left, only_new, only_old, result_of, sql, working
 from tests.releases.programs.scenario import asked, until
 from tests.releases.rolling import flows
-from tests.releases.test_clients import checked_out
 
 pytestmark = pytest.mark.postgres
 
@@ -52,32 +47,6 @@ BEFORE_SAGAS = each_release(lambda format: format < SAGAS)
 SINCE_FORMATS = each_release(lambda format: format > FIRST_FORMAT)
 
 
-class OldWorker:
-    def __init__(self, process, url):
-        self.process, self.url = process, url
-
-    def do(self, *words):
-        print(json.dumps(words), file=self.process.stdin, flush=True)
-        return json.loads(self.process.stdout.readline())
-
-
-def sql(url, text, *arguments):
-    address, _, schema = url.partition("?schema=")
-    with psycopg.connect(address, options=f"-c search_path={schema}") as connection:
-        cursor = connection.execute(text, arguments)
-        return cursor.fetchall() if cursor.description else None
-
-
-@contextmanager
-def working(checkout, server):
-    environment = catalog.environment_of(checkout)
-    url, pipes = f"{server.url}?schema={new_schema()}", {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-    command = [sys.executable, "-m", "rolling", url]
-    with subprocess.Popen(command, cwd=Path(__file__).parent, env=environment, text=True, **pipes) as process:
-        yield OldWorker(process, url)
-        process.kill()
-
-
 @pytest.fixture(scope="module")
 def worker_of(server):
     """Starts the worker of each release once, in whichever order the tests need them."""
@@ -95,42 +64,10 @@ def old(request, worker_of):
     return worker_of(request.param)
 
 
-@asynccontextmanager
-async def only_new(old, *broken, **settings):
-    """Today's worker, while the old one has no workflows."""
-    old.do("forget")
-    flows.BROKEN.update(broken)
-    try:
-        async with asyncio.timeout(PATIENCE_S), connect(old.url, durability="off", **settings) as client:
-            yield client
-    finally:
-        flows.BROKEN.clear()
-
-
-@asynccontextmanager
-async def only_old(old):
-    old.do("define")
-    async with asyncio.timeout(PATIENCE_S), connect(old.url, worker=False, durability="off") as client:
-        yield client
-
-
 async def parked(old, flow, *arguments, broken=()):
     async with only_new(old, *broken):
         run = await until(await flow.start(*arguments), lambda run: run.waiting_on or run.status.is_final)
         return run.snapshot
-
-
-async def assert_left(client, run_id):
-    """The run is ready, and the old worker passes it over for a younger one."""
-    run = await until(await client.get(run_id), lambda run: run.snapshot.stuck or run.status.is_final)
-    event = run.snapshot.event
-    assert await (await flows.plain.start(False)).result != __version__
-    assert ((await run.refresh()).status, run.snapshot.event, run.requests) == ("in-progress", event, [])
-
-
-async def result_of(old, run_id):
-    async with asyncio.timeout(PATIENCE_S), connect(old.url, durability="off") as client:
-        return await (await client.get(run_id)).result
 
 
 def crash(old, run_id, deaths):

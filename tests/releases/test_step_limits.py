@@ -12,9 +12,9 @@ from osprotocol.testing.client import drop
 from tests.patience import PATIENCE_S
 from tests.postgres.step_rows import count, is_empty
 from tests.processes.waiting import until
+from tests.releases.checkouts import checked_out
+from tests.releases.old_workers import assert_left, only_old, working
 from tests.releases.rolling import flows
-from tests.releases.test_clients import checked_out
-from tests.releases.test_rolling_deploy import assert_left, only_old, working
 
 pytestmark = pytest.mark.postgres
 

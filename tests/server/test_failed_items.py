@@ -5,7 +5,7 @@ import pytest
 from osprotocol import Context, workflow
 from osprotocol._client.run_errors import error_of
 from osprotocol.protocol.http import RunDetail
-from tests.server.console.pages.test_run_page import opened, text_of
+from tests.server.console.visits import opened, text_of
 from tests.server.security.world import world
 
 pytestmark = pytest.mark.slow

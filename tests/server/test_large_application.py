@@ -19,7 +19,7 @@ from osprotocol._store.callback_urls import ADDRESS_SETTING, SECRET_SETTING
 from osprotocol.server.agents.tools import RUN_TOOLS
 from osprotocol.workflow import known_workflows
 from tests.server.agents import calls
-from tests.server.security.test_routes import declared
+from tests.server.security.permissions import declared
 from tests.server.security.world import BASE, world
 
 pytestmark = pytest.mark.counts

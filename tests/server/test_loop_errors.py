@@ -27,7 +27,7 @@ from tests.notifying import office
 from tests.processes.waiting import until
 from tests.receiving import Receiving
 from tests.server.channels.slack.desk import desk
-from tests.server.outbound.test_webhooks import quick, serving, told
+from tests.server.outbound.webhooks import quick, serving, told
 from tests.services.opening import engine_of
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -22,28 +21,12 @@ from osprotocol._sqlite import space
 from osprotocol._sqlite.database import open_connection
 from osprotocol.engine import Filter, RequestFilter
 from osprotocol.workflow import known_workflows
+from tests.sqlite.measures import Fill, growth
 from tests.store.answered import check_answered_runs_go_before_newer_ones
 from tests.store.growth import ask, bulky, check_inboxes_have_what_the_judge_allows, growing, opened, teams
 from tests.store.stores import sqlite_of
 
 pytestmark = pytest.mark.slow
-
-Fill = Callable[[Client, int], Awaitable[object]]
-
-
-async def instructions(path: Path, fill: Fill, rows: int, read: Callable[[EmbeddedEngine], object]) -> int:
-    async with opened(path) as (client, engine):
-        await fill(client, rows)
-        read(engine)
-        counted: list[None] = []
-        sqlite_of(engine).loop_reader.connection.set_progress_handler(lambda: bool(counted.append(None)), 1)
-        read(engine)
-        return len(counted)
-
-
-async def growth(folder: Path, fill: Fill, read: Callable[[EmbeddedEngine], object]) -> float:
-    few, many = [await instructions(folder / f"{rows}.db", fill, rows, read) for rows in (20, 200)]
-    return many / few
 
 
 async def test_inboxes_have_what_the_judge_allows(tmp_path: Path) -> None:

@@ -12,13 +12,15 @@ from typing import Any
 import apsw
 import pytest
 
-from osprotocol import Context, Execution, connect, step, workflow
+from osprotocol import Context, connect, step, workflow
 from osprotocol._sqlite.doctor import examine
 from osprotocol._store.operations import Operation
 from osprotocol.client import Client
 from osprotocol.connect import connect_hooked
 from osprotocol.errors import CorruptDatabaseError, LimitExceededError, ValueNotFoundError
 from osprotocol.protocol.large import LargeValue
+from tests.engine.flows import until_it
+from tests.sqlite.measures import stored
 from tests.store.stores import sqlite_of
 
 pytestmark = pytest.mark.slow
@@ -43,24 +45,6 @@ async def waits(ctx: Context, given: str) -> int:
     loaded = await ctx.step(load, 1)
     await ctx.wait_for_approval("go?")
     return len(given) + len(loaded)
-
-
-async def until_it(run: Execution[Any], type: str, name: str | None = None) -> None:
-    """Wait for an event of a run."""
-    async for event in run.events():
-        if event.type == type and name in (None, event.name):
-            return
-
-
-def stored(path: Path) -> tuple[int, int]:
-    """How many values there are, and how many uses."""
-    connection = apsw.Connection(str(path), flags=apsw.SQLITE_OPEN_READONLY)
-    try:
-        count = "SELECT (SELECT count(DISTINCT digest) FROM large_values), (SELECT count(*) FROM large_uses)"
-        [(values, uses)] = connection.execute(count).fetchall()
-        return int(str(values)), int(str(uses))
-    finally:
-        connection.close()
 
 
 async def test_the_same_value_is_there_once(tmp_path: Path) -> None:

@@ -26,6 +26,7 @@ from osprotocol.engine import Filter, RequestFilter
 from osprotocol.errors import EngineError, SchemaTooNewError, StoreError
 from osprotocol.protocol.run import RunStatus
 from tests.lifecycle.situations import SITUATIONS
+from tests.sqlite.measures import in_memory, plan
 from tests.store.stores import commit, insert_old, open_store, starting
 
 # What may look at every row, and why that is fine.
@@ -124,19 +125,6 @@ def fresh(path: Path) -> apsw.Connection:
     connection = database.open_connection(path, "off")
     database.migrate(connection, path)
     return connection
-
-
-def in_memory() -> apsw.Connection:
-    connection = apsw.Connection(":memory:")
-    connection.execute(database.SCHEMA)
-    return connection
-
-
-def plan(query: str) -> list[str]:
-    connection = in_memory()
-    numbered = [int(number) for number in re.findall(r"\?(\d+)", query)]
-    arguments = [None] * (max(numbered) if numbered else query.count("?"))
-    return [row[3] for row in connection.execute(f"EXPLAIN QUERY PLAN {query}", arguments)]
 
 
 @pytest.mark.slow

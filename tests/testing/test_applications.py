@@ -3,88 +3,17 @@
 import asyncio
 import subprocess
 import sys
-import threading
-from contextlib import asynccontextmanager, suppress
 from datetime import timedelta
 
 import httpx2
 import pytest
-from fastapi import FastAPI
-from fastapi.responses import StreamingResponse
 from fastapi.testclient import TestClient
 
 import osprotocol
-from osprotocol import Cancel, Context, connect, testing, workflow
+from osprotocol import Cancel, Context, testing, workflow
 from osprotocol.errors import OSProtocolError
 from osprotocol.testing import Person
-
-DAY_S = 86_400
-gate = threading.Event()
-
-
-async def loop_id() -> int:
-    return id(asyncio.get_running_loop())
-
-
-def pass_gate() -> None:
-    gate.wait()
-
-
-@workflow
-async def hosted_app_job(ctx: Context, kind: str) -> str:
-    if kind == "ask":
-        return (await ctx.wait_for_approval("Refund?", timeout=DAY_S)).outcome
-    if kind == "gate":
-        await ctx.step(pass_gate)
-    else:
-        await ctx.sleep(float(kind))
-    return str(await ctx.step(loop_id))
-
-
-def make_app(*url, **options) -> FastAPI:
-    @asynccontextmanager
-    async def lifespan(app):
-        async with connect(*url, **options) as app.state.client:
-            app.state.loop = str(await loop_id())
-            yield
-
-    app = FastAPI(lifespan=lifespan)
-    app.state.results = []
-
-    @app.post("/start/{kind}")
-    async def start(kind: str):
-        execution = await hosted_app_job.with_options(on_complete=app.state.results.append).start(kind)
-        assert execution.status in ("pending", "in-progress")
-        return execution.id
-
-    @app.get("/{run_id}")
-    async def status(run_id: str):
-        return (await app.state.client.get(run_id)).status
-
-    @app.post("/{run_id}/approve")
-    def approve(run_id: str):
-        osprotocol.blocking().get(run_id).approve(by="ann")
-
-    @app.post("/await/{kind}")
-    async def result(kind: str, within_s: float | None = None):
-        execution = await hosted_app_job.start(kind)
-        try:
-            return await asyncio.wait_for(execution.result, within_s)
-        except TimeoutError:
-            return execution.status
-
-    @app.post("/stream/{kind}")
-    async def stream(kind: str, within_s: float | None = None):
-        async def kinds():
-            with suppress(TimeoutError):
-                async with asyncio.timeout(within_s):
-                    async for item in execution.stream():
-                        yield f"{item.kind} "
-
-        execution = await hosted_app_job.start(kind)
-        return StreamingResponse(kinds())
-
-    return app
+from tests.testing.application import DAY_S, gate, hosted_app_job, make_app
 
 
 @pytest.fixture(autouse=True)
@@ -236,8 +165,9 @@ def test_an_async_test_may_block_the_loop_of_the_application(osp):
 
 
 DECLARED_SCHEDULE = """
+from fastapi.testclient import TestClient
 from osprotocol import testing, workflow
-from tests.testing.test_applications import TestClient, make_app
+from tests.testing.application import make_app
 
 @workflow(schedule="@daily")
 async def nightly(ctx): ...

@@ -1,11 +1,8 @@
 """freezegun and time-machine stop nothing."""
 
 import asyncio
-import subprocess
-import sys
 import time
 from datetime import UTC, datetime
-from pathlib import Path
 
 import freezegun
 import pytest
@@ -13,15 +10,9 @@ import time_machine
 
 from osprotocol import task, testing
 from osprotocol._foundation.clock import SystemClock
-from tests.patience import PATIENCE_S
+from tests.testing.frozen_time import check_frozen
 
 LIBRARIES = pytest.mark.parametrize("freeze", [freezegun.freeze_time, time_machine.travel])
-
-
-def check_frozen(*arguments: str) -> None:
-    command = [sys.executable, str(Path(__file__).with_name("frozen_program.py")), *arguments]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S)
-    assert done.returncode == 0, done.stderr
 
 
 @pytest.mark.slow

@@ -155,7 +155,7 @@ def test_no_test_gets_older_or_later_runs(seeds, web):
 
 @pytest.mark.slow
 def test_no_test_gets_the_runs_of_another_process(seeds):
-    program = "from tests.testing.test_seeds import echo; echo.delay('other')"
+    program = "from osprotocol import task\n@task(name='seeds.echo')\ndef echo(text): ...\necho.delay('other')"
     with seeds.recording("seed", ()):
         own = echo.delay("own").id
         subprocess.run([sys.executable, "-c", program], check=True, timeout=PATIENCE_S)

@@ -15,8 +15,8 @@ from osprotocol._tracing.contexts import from_headers
 from osprotocol.testing.blocking import connect_blocking
 from tests.cli.terminal import InBackground, osp_process
 from tests.patience import PATIENCE_S
+from tests.tracing.flows import child, of_child
 from tests.tracing.recording import Recording, span, traces  # noqa: F401
-from tests.tracing.test_runs import child, of_child
 
 FLOW = """
 import asyncio, os, signal, sys

@@ -1,4 +1,4 @@
-"""The trace of a run. tests/postgres/test_tracing.py repeats some of these tests on PostgreSQL."""
+"""The trace of a run. What depends on the store is tested on both engines."""
 
 # ruff: noqa: F811 - a fixture is imported, because tests in several folders use it
 from __future__ import annotations
@@ -7,6 +7,7 @@ import asyncio
 import json
 import logging
 from collections import Counter
+from collections.abc import Iterator
 from datetime import timedelta
 from functools import partial
 from pathlib import Path
@@ -22,15 +23,41 @@ from sqlalchemy.orm import sessionmaker
 
 from osprotocol import Context, Retry, RunOptions, connect, current_step, step, task, testing, workflow
 from osprotocol.cli.json_log import to_line
+from tests.postgres.clock import SharedClock
+from tests.postgres.conftest import server  # noqa: F401 - a fixture
+from tests.postgres.harness import PostgresHarness, empty_databases
+from tests.processes.site import ENGINES
 from tests.served import Served
+from tests.tracing.flows import child, note, of_child
 from tests.tracing.recording import Recording, span, traces  # noqa: F401
 
 WEEK = timedelta(days=7)
+on_both_engines = pytest.mark.parametrize("opened", ENGINES, indirect=True)
 
 
 @pytest.fixture
-def opened() -> Any:
+def opened(request: pytest.FixtureRequest) -> Any:
+    if getattr(request, "param", "sqlite") == "postgres":
+        return request.getfixturevalue("opened_on_postgres")
     return partial(testing.connect, always_park=True)
+
+
+@pytest.fixture(scope="module")
+def databases(server: Any) -> Any:
+    return empty_databases(server.url)
+
+
+@pytest.fixture
+def opened_on_postgres(server: Any, databases: Any) -> Iterator[Any]:
+    harness = PostgresHarness(server.url, always_park=True)
+
+    def client(autojump: bool = True) -> Any:
+        clock = SharedClock()
+        clock._autojump = autojump
+        return harness._client(clock=clock)
+
+    with databases() as harness.url:
+        yield client
 
 
 @step(retry=Retry(attempts=1))
@@ -48,15 +75,6 @@ def ship() -> None:
         pass
 
 
-@step
-async def note() -> None: ...
-
-
-@workflow(name="t.child")
-async def child(ctx: Context, number: int = 0) -> None:
-    await ctx.step(note)
-
-
 @task(name="t.mail")
 async def mail() -> None: ...
 
@@ -71,11 +89,6 @@ async def pay(ctx: Context, card: str) -> str:
     return card
 
 
-def of_child(*above: str) -> Counter[str]:
-    start = " > ".join((*above, "start t.child"))
-    return Counter([start, f"{start} > step note", f"{start} > end t.child"])
-
-
 async def paid(client: Any) -> Any:
     with span("request"):
         execution = await pay.with_options(labels={"card": "canary"}).start("canary")
@@ -85,6 +98,7 @@ async def paid(client: Any) -> Any:
     return execution
 
 
+@on_both_engines
 async def test_a_run_is_one_trace_across_parks_and_a_week(opened: Any, traces: Recording) -> None:
     async with opened() as client:
         await paid(client)
@@ -108,6 +122,7 @@ async def test_spans_name_the_run_the_outcome_and_the_time_but_no_data(opened: A
     assert not [one.name for one in traces.spans if "canary" in one.to_json()]
 
 
+@on_both_engines
 async def test_a_repeated_start_exports_nothing(opened: Any, traces: Recording) -> None:
     async with opened():
         for name in ("first", "second"):
@@ -150,6 +165,7 @@ async def test_runs_and_tasks_that_a_run_starts_join_it(opened: Any, traces: Rec
     assert traces.paths >= of_child("start t.starter", "step start_it")
 
 
+@on_both_engines
 async def test_a_worker_begins_the_trace_for_a_starter_without_provider(opened: Any, traces: Recording) -> None:
     """The provider is also configured after the client was opened."""
     with traces.off():
@@ -160,6 +176,7 @@ async def test_a_worker_begins_the_trace_for_a_starter_without_provider(opened: 
     assert traces.paths == of_child()
 
 
+@on_both_engines
 async def test_each_tick_of_a_schedule_begins_a_trace(opened: Any, traces: Recording) -> None:
     async with opened(autojump=False) as client:
         with span("setup"):
@@ -177,6 +194,7 @@ async def broken(ctx: Context) -> None:
 
 
 @pytest.mark.parametrize("verb", ["retry", "fork"])
+@on_both_engines
 async def test_a_retry_or_fork_begins_a_trace_with_a_link(opened: Any, traces: Recording, verb: str) -> None:
     """What it has copied has no spans."""
     async with opened() as client:
@@ -189,6 +207,7 @@ async def test_a_retry_or_fork_begins_a_trace_with_a_link(opened: Any, traces: R
     assert [one.status.status_code for one in traces.named("end t.broken")] == [StatusCode.ERROR] * 2
 
 
+@on_both_engines
 async def test_each_chapter_begins_a_trace_with_a_link(opened: Any, traces: Recording) -> None:
     @workflow(name="t.loop")
     async def loop(ctx: Context, left: int) -> None:

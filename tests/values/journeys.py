@@ -1,9 +1,11 @@
 """Workflows that pass one value through every place where it is stored."""
 
+import warnings
 from collections.abc import Callable
 from typing import Any
 
 from osprotocol import Context, step
+from osprotocol.errors import InvalidValueError, RunFailedError
 from osprotocol.workflow import Workflow, register
 from tests.values.samples import observed
 
@@ -54,3 +56,51 @@ async def answer_all(execution: Any, make: Callable[[], Any]) -> None:
 
     await execution.attend(answer)
     await execution.result
+
+
+class CarrierError(Exception):
+    pass
+
+
+FROM_OUTSIDE = ["message", "answer", "edit"]
+
+
+async def carried(client: Any, route: str, annotation: Any, value: Any) -> tuple[bool, bool]:
+    """Whether the value arrived the same, and whether there was a warning or an error."""
+    seen = []
+
+    @step(raises=(CarrierError,))
+    async def produce() -> annotation:
+        if route == "exception":
+            raise CarrierError(value)
+        return value
+
+    async def receive(ctx: Context, got: annotation | None = None) -> None:
+        if route == "message":
+            got = await ctx.wait_for_message("value", annotation)
+        elif route == "answer":
+            got = await ctx.wait_for_input("Which?", annotation)
+        elif route == "edit":
+            [got] = (await ctx.wait_for_approval("This?", payload=[], edit=list[annotation])).value
+        elif route != "input":
+            try:
+                got = await ctx.step(produce)
+            except CarrierError as error:
+                [got] = error.args
+        seen.append(observed(got))
+
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always", RuntimeWarning)
+        try:
+            run = await client.start(register(Workflow(receive, name="carried")), value if route == "input" else None)
+            if route == "message":
+                await run.send("value", value)
+            elif route in FROM_OUTSIDE:
+                await run.attend(lambda one: one.respond(value) if route == "answer" else one.approve(value=[value]))
+            await run.result
+        except (InvalidValueError, RunFailedError):
+            if route not in ("input", "result"):
+                raise
+            return False, True
+    logged = [line for line in await run.read_logs() if line.level == "warning" and " failed" not in line.message]
+    return seen[-1] == observed(value), bool(caught or logged)

@@ -1,7 +1,7 @@
 """A stored record comes back as its own class and with its own fields, or somebody is told."""
 
 import re
-from dataclasses import dataclass, make_dataclass
+from dataclasses import make_dataclass
 from datetime import date
 from typing import Annotated, Any, Generic, Literal, NamedTuple, TypeVar
 
@@ -19,7 +19,7 @@ from pydantic import (
     model_validator,
 )
 
-from osprotocol import Context, step, testing
+from osprotocol import Context
 from osprotocol._definition.parameters import Parameters, digest_of_input
 from osprotocol._lifecycle.formats import FIRST_FORMAT, SAFE_RECOVERY, STABLE_REPLAY
 from osprotocol._sqlite.replay_check import check_replays
@@ -29,18 +29,9 @@ from osprotocol._values.type_metadata import metadata_for, metadata_of, metadata
 from osprotocol.errors import IdempotencyConflictError, InvalidValueError
 from osprotocol.workflow import Workflow, register
 from tests.http.servers import site
+from tests.values.changed_types import D, Deposit, Order, W, Withdraw, connected, deploy, started
 
 T = TypeVar("T")
-
-
-@dataclass(frozen=True)
-class Deposit:
-    amount: int
-
-
-@dataclass(frozen=True)
-class Withdraw:
-    amount: int
 
 
 class Urgent(Withdraw):
@@ -54,9 +45,6 @@ class Opened(BaseModel):
 
 class Reopened(Opened):
     pass
-
-
-Order = Deposit | Withdraw
 
 
 class Tree(BaseModel):
@@ -89,7 +77,6 @@ class Entry(NamedTuple):
     order: Order
 
 
-D, W = Deposit(5), Withdraw(5)
 LEAF = Tree(theOrder=W)
 UNIONS = {
     "optional": (Order | None, W),
@@ -111,55 +98,6 @@ UNIONS = {
 }
 ROUTES = ["step", "child", "input", "chapter", "message", "call", "answer"]
 ON_EACH_ROUTE = pytest.mark.parametrize("route", ROUTES)
-
-
-def deploy(route, kind, value=None):
-    """A workflow that gets a value, waits for a message, and returns the value's repr."""
-
-    @step
-    async def produce() -> kind:
-        return value
-
-    async def give(ctx: Context) -> kind:
-        return value
-
-    child = register(Workflow(give, name="giving"))
-
-    async def receive(ctx: Context, got: kind | None = None) -> str:
-        if route == "step":
-            got = [await ctx.step(produce) for _ in range(2)][1]
-        elif route == "child":
-            got = await ctx.run(child)
-        elif route == "chapter" and got is None:
-            await ctx.continue_with(value)
-        elif route == "message":
-            got = await ctx.wait_for_message("value", kind)
-        elif route == "answer":
-            got = await ctx.wait_for_input("Which?", kind)
-        elif route == "call":
-            call = await ctx.wait_for_call("value", kind)
-            got = call.value
-            call.reply()
-        await ctx.wait_for_message("end")
-        return repr(got)
-
-    return register(Workflow(receive, name="receiving"))
-
-
-async def started(client, route, kind, value):
-    run = await client.start(deploy(route, kind, value), value if route == "input" else None)
-    if route == "answer":
-        async for event in run.events():
-            if event.type == "request.opened":
-                await run.respond(value)
-                break
-    elif route in ("message", "call"):
-        await (run.send if route == "message" else run.call)("value", value)
-    return run
-
-
-def connected(**settings):
-    return testing.connect(always_park=True, autojump=False, **settings)
 
 
 async def redeployed(client, route, before, value, after):

@@ -28,25 +28,16 @@ from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol._values.tagged.exceptions import dump_exception, load_exception
 from osprotocol.errors import InvalidValueError
+from tests.values.sealing import Sealed, seal, unseal
 
 IBAN = "DE02120300000000202051"
 BORN = date(1987, 6, 5)
-
-
-def seal(value):
-    return "sealed:" + str(value).encode().hex()
 
 
 def seal_with_nonce(value):
     return f"{seal(value)}:{secrets.token_hex()}"
 
 
-def unseal(value):
-    is_sealed = isinstance(value, str) and value.startswith("sealed:")
-    return bytes.fromhex(value.split(":")[1]).decode() if is_sealed else value
-
-
-Sealed = Annotated[str, BeforeValidator(unseal), PlainSerializer(seal, when_used="json")]
 SealedDate = Annotated[date, BeforeValidator(unseal), PlainSerializer(seal_with_nonce, when_used="json")]
 
 

@@ -9,33 +9,24 @@ from decimal import Decimal
 from email.message import EmailMessage
 from functools import cache, partial
 from operator import itemgetter
-from types import SimpleNamespace
 from typing import Any
 
 import pandas as pd
 import pytest
 from pydantic import BaseModel
 
-from osprotocol import current_step, step, testing, workflow
+from osprotocol import step, testing, workflow
 from osprotocol._runtime.calls.run_inputs import child_digest
 from osprotocol.errors import StepFailedError
-
-WORLD = SimpleNamespace()
-
-
-@pytest.fixture(autouse=True)
-def _fresh_world():
-    WORLD.paid, WORLD.down, WORLD.keys = [], {"a"}, []
-    WORLD.books = {"all": []}
-    BANK.calls = 0
-
-
-def transfer(name):
-    WORLD.keys.append((name, current_step().idempotency_key))
-    if name in WORLD.down:
-        raise ConnectionError(name)
-    WORLD.paid.append(name)
-    return name
+from tests.values.bank import (
+    BANK,
+    WORLD,
+    _fresh_world,  # noqa: F401 - a fixture
+    behind_a_failure,
+    outcome,
+    question,
+    transfer,
+)
 
 
 class Account:
@@ -73,15 +64,6 @@ class Record:
         return transfer(self.name)
 
 
-class Bank:
-    calls = 0
-
-    def pay(self, name):
-        self.calls += 1
-        return transfer(name)
-
-
-BANK = Bank()
 TENANT = ContextVar("tenant")
 
 
@@ -123,26 +105,6 @@ CALLS = {
 of_each_call = pytest.mark.parametrize("call", CALLS.values(), ids=CALLS)
 
 
-async def retried(client, body):
-    """A run of the code that has failed, and is retried when all is well."""
-
-    async def flow(ctx):
-        return await body(ctx)
-
-    run = await workflow(name="values.retries")(flow).start()
-    assert await run.wait() == "failed"
-    WORLD.down.clear()
-    again = await run.retry()
-    await client.clock.settle()
-    return again
-
-
-async def outcome(body):
-    async with testing.connect() as client:
-        run = await retried(client, body)
-        return await run.result
-
-
 def payroll(call, *, after_failure=None, after_success=None):
     async def body(ctx):
         errors, results = [], []
@@ -163,29 +125,6 @@ def payroll(call, *, after_failure=None, after_success=None):
 
 
 def nothing(): ...
-
-
-def behind_a_failure(call):
-    """Code that calls something with 1 after a failure, and with 2 after a success."""
-
-    async def body(ctx):
-        try:
-            await ctx.step(transfer, "a")
-        except StepFailedError as error:
-            await ctx.step(*call(1))
-            raise RuntimeError("provisional") from error
-        return await ctx.step(*call(2))
-
-    return body
-
-
-async def question(client, body):
-    run = await retried(client, body)
-    for _ in range(1_000):
-        if (await run.refresh()).requests or run.status.is_final:
-            break
-        await client.clock.settle()
-    return run, run.requests[0]
 
 
 @of_each_call

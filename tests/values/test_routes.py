@@ -1,7 +1,6 @@
 """On every route, a value arrives as it was sent, or somebody is told."""
 
 import json
-import warnings
 from collections import OrderedDict, defaultdict
 from dataclasses import dataclass
 from datetime import date, datetime
@@ -15,14 +14,13 @@ import pytest
 from dateutil import tz
 from pydantic import AfterValidator, BaseModel, Field, create_model
 
-from osprotocol import Context, File, step, testing
+from osprotocol import File, testing
 from osprotocol._lifecycle.request_checks import approval_text
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.untyped import dump_untyped
-from osprotocol.errors import InvalidValueError, RunFailedError
-from osprotocol.workflow import Workflow, register
 from tests.http.servers import site
-from tests.values.samples import SUMMER, Change, observed
+from tests.values.journeys import FROM_OUTSIDE, carried
+from tests.values.samples import SUMMER, Change
 
 T = TypeVar("T")
 IMAGE = b"\x89PNG\r\n\x1a\n"
@@ -36,10 +34,6 @@ class SignedChange(Change):
 @dataclass
 class Page(Generic[T]):
     item: T
-
-
-class CarrierError(Exception):
-    pass
 
 
 def in_model(name: str, annotation: Any, value: Any) -> tuple[Any, Any]:
@@ -69,49 +63,7 @@ AT_RISK = {
     "nanoseconds": (pd.Timedelta, pd.Timedelta(1_001)),
     "unit": (np.timedelta64, np.timedelta64(3, "D")),
 }
-FROM_OUTSIDE = ["message", "answer", "edit"]
 ROUTES = ["input", "result", "exception", *FROM_OUTSIDE]
-
-
-async def carried(client: Any, route: str, annotation: Any, value: Any) -> tuple[bool, bool]:
-    """Whether the value arrived the same, and whether there was a warning or an error."""
-    seen = []
-
-    @step(raises=(CarrierError,))
-    async def produce() -> annotation:
-        if route == "exception":
-            raise CarrierError(value)
-        return value
-
-    async def receive(ctx: Context, got: annotation | None = None) -> None:
-        if route == "message":
-            got = await ctx.wait_for_message("value", annotation)
-        elif route == "answer":
-            got = await ctx.wait_for_input("Which?", annotation)
-        elif route == "edit":
-            [got] = (await ctx.wait_for_approval("This?", payload=[], edit=list[annotation])).value
-        elif route != "input":
-            try:
-                got = await ctx.step(produce)
-            except CarrierError as error:
-                [got] = error.args
-        seen.append(observed(got))
-
-    with warnings.catch_warnings(record=True) as caught:
-        warnings.simplefilter("always", RuntimeWarning)
-        try:
-            run = await client.start(register(Workflow(receive, name="carried")), value if route == "input" else None)
-            if route == "message":
-                await run.send("value", value)
-            elif route in FROM_OUTSIDE:
-                await run.attend(lambda one: one.respond(value) if route == "answer" else one.approve(value=[value]))
-            await run.result
-        except (InvalidValueError, RunFailedError):
-            if route not in ("input", "result"):
-                raise
-            return False, True
-    logged = [line for line in await run.read_logs() if line.level == "warning" and " failed" not in line.message]
-    return seen[-1] == observed(value), bool(caught or logged)
 
 
 @pytest.mark.parametrize("route", ROUTES)

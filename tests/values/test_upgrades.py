@@ -20,7 +20,14 @@ from osprotocol._runtime.stored.fingerprints import Fingerprint, IdentityDigests
 from osprotocol._values.tagged.class_names import class_named
 from tests.patience import PATIENCE_S
 from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout
-from tests.values.test_retries import WORLD, _fresh_world, behind_a_failure, outcome, question, transfer  # noqa: F401
+from tests.values.bank import (
+    WORLD,
+    _fresh_world,  # noqa: F401 - a fixture
+    behind_a_failure,
+    outcome,
+    question,
+    transfer,
+)
 
 pytestmark = pytest.mark.slow
 

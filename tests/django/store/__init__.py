@@ -35,3 +35,6 @@ def facts_of(script: str, folder: Path, *arguments: str, **settings: Any) -> dic
     assert done.returncode == 0, done.stderr
     facts: dict[str, Any] = json.loads(done.stdout)
     return facts
+
+
+WITHOUT_APP = {"INSTALLED_APPS": ["tests.django.store"], "TASKS": None}

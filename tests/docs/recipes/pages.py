@@ -15,7 +15,8 @@ import pytest
 
 import osprotocol
 from osprotocol.workflow import known_workflows
-from tests.docs.test_blocks import ROOT, Block, blocks_of
+from tests.docs.blocks import Block, blocks_of
+from tests.files import ROOT
 
 _EFFECTS = re.compile(r"@(\w+\.)?(step|task)\b|ctx\.(step|map|run|start)\(")
 _ASSUMED = {name: getattr(osprotocol, name) for name in ("Context", "current_step", "step", "workflow")}

@@ -8,10 +8,12 @@ import pytest
 from cryptography.fernet import Fernet
 
 from osprotocol.errors import IdempotencyConflictError
+from tests.docs.recipes.databases import (
+    databases,  # noqa: F401 - a fixture
+    evict_the_dead,
+)
 from tests.docs.recipes.pages import EXAMPLES, loaded
 from tests.docs.recipes.personal_data import marked, request_of, tables_by_place
-from tests.docs.recipes.test_personal_data import databases  # noqa: F401 - a fixture
-from tests.docs.recipes.test_saga_workers import evict_the_dead
 from tests.postgres.conftest import server  # noqa: F401 - a fixture
 from tests.processes.site import Site, exit_code
 from tests.processes.waiting import until

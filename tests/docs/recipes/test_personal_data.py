@@ -1,21 +1,22 @@
 """The recipes of retention.md for personal data, with a search of every table for what they leave readable."""
 
+# ruff: noqa: F811 - a fixture is imported
 import asyncio
 import os
 import subprocess
 import sys
 from contextlib import asynccontextmanager
 from pathlib import Path
-from types import SimpleNamespace
 
-import psycopg
 import pytest
 from cryptography.fernet import Fernet
-from sqlalchemy import create_engine, text
+from sqlalchemy import text
 from sqlalchemy.orm import sessionmaker
 
 from osprotocol import connect
 from tests.cli.terminal import environment
+from tests.docs.blocks import blocks_of
+from tests.docs.recipes.databases import databases  # noqa: F401 - a fixture
 from tests.docs.recipes.pages import loaded
 from tests.docs.recipes.personal_data import (
     ACME,
@@ -28,11 +29,9 @@ from tests.docs.recipes.personal_data import (
     marked,
     tables_by_place,
 )
-from tests.docs.test_blocks import ROOT, blocks_of
+from tests.files import ROOT
 from tests.patience import PATIENCE_S
 from tests.postgres.conftest import BINARIES, server  # noqa: F401 - a fixture
-from tests.postgres.harness import new_schema
-from tests.processes.site import ENGINES
 from tests.served import Served
 
 pytestmark = pytest.mark.slow
@@ -51,23 +50,6 @@ LISTED_BY_PLACE = {
     "schedule input": "The input of a schedule",
 }
 """What outlives a run, and its entry in the reference."""
-
-
-@pytest.fixture(params=ENGINES)
-def databases(request, tmp_path):
-    """The database of the runs, and the application's own, which has the receipts."""
-    if request.param == "sqlite":
-        runs, shop = str(tmp_path / "runs.db"), str(tmp_path / "shop.db")
-        engine = create_engine(f"sqlite:///{shop}")
-    else:
-        url, names = request.getfixturevalue("server").url, (new_schema(), new_schema())
-        with psycopg.connect(url, autocommit=True) as connection:
-            for name in names:
-                connection.execute(f"CREATE DATABASE {name}")
-        runs, shop = (f"{url.rpartition('/')[0]}/{name}" for name in names)
-        engine = create_engine(shop.replace("postgresql:", "postgresql+psycopg:"))
-    yield SimpleNamespace(kind=request.param, runs=runs, shop=shop, engine=engine, folder=tmp_path)
-    engine.dispose()
 
 
 @asynccontextmanager

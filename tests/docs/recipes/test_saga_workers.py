@@ -2,14 +2,14 @@
 
 import asyncio
 import signal
-from contextlib import closing, nullcontext, suppress
+from contextlib import closing, nullcontext
 
 import pytest
 
-from osprotocol.errors import WorkerNotFoundError
+from tests.docs.recipes.databases import evict_the_dead
 from tests.docs.recipes.pages import EXAMPLES, loaded
 from tests.docs.recipes.shop import ALL, EXAMPLE, NOTHING, balance
-from tests.docs.test_blocks import ROOT
+from tests.files import ROOT
 from tests.patience import PATIENCE_S
 from tests.postgres.conftest import server  # noqa: F401 - a fixture
 from tests.postgres.harness import empty_databases
@@ -42,13 +42,6 @@ def site(request, tmp_path):
         database = empty_databases(request.getfixturevalue("server").url)()
     with database as url, closing(Site(tmp_path, url)) as made:
         yield made
-
-
-async def evict_the_dead(client):
-    """On PostgreSQL, the next worker would otherwise wait for their heartbeats to run out."""
-    for worker in await client.workers():
-        with suppress(WorkerNotFoundError):
-            await client.evict(worker.id)
 
 
 def balance_of(site):

@@ -6,7 +6,8 @@ import pytest
 
 from osprotocol import Context, File, connect, workflow
 from osprotocol._foundation import limits
-from tests.sqlite.test_large_values import stored, until_it
+from tests.engine.flows import until_it
+from tests.sqlite.measures import stored
 
 
 @workflow(name="files.asks")

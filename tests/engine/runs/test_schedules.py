@@ -7,25 +7,15 @@ import pytest
 
 from osprotocol import Context, testing, workflow
 from osprotocol._foundation.ids import derived_id
-from osprotocol._lifecycle.schedules import Schedule, Tick, tick_of
+from osprotocol._lifecycle.schedules import Tick, tick_of
 from osprotocol._lifecycle.ticks import check_rule
-from osprotocol.client import Client
+from tests.zones import lose_zone
 
 
 @workflow(name="schedules.tick")
 async def tick(ctx: Context) -> datetime | None:
     await ctx.sleep(1)
     return ctx.scheduled_at
-
-
-async def lose_zone(client: Client, name: str) -> None:
-    """As if a machine with more time zones had stored the schedule."""
-
-    def change(transaction):
-        schedule = Schedule._make(transaction.rows("find_schedule", name)[0])
-        transaction.execute("put_schedule", *schedule._replace(zone="Mars/Olympus"))
-
-    await client._engine.writer.execute(change)
 
 
 async def test_an_unknown_zone_stops_no_other_schedule_and_is_logged_once(caplog: pytest.LogCaptureFixture) -> None:

@@ -9,7 +9,7 @@ from osprotocol.engine import Filter
 from osprotocol.errors import InvalidOptionError
 from osprotocol.workflow import known_workflows
 from tests.conformance.scenarios.arguments import TOKEN, Card
-from tests.sqlite.test_growth import growth
+from tests.sqlite.measures import growth
 from tests.store.growth import growing, opened
 
 

@@ -15,7 +15,7 @@ from osprotocol._sqlite.queries import DIALECT
 from osprotocol.engine import Filter
 from osprotocol.protocol.failures import reason_of
 from osprotocol.protocol.run import RunOptions
-from tests.sqlite.test_schema import plan
+from tests.sqlite.measures import plan
 from tests.store.stores import open_store, sqlite_of
 
 HOUR = timedelta(hours=1)

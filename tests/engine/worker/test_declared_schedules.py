@@ -3,6 +3,7 @@
 import asyncio
 from contextlib import AsyncExitStack
 from datetime import timedelta
+from functools import partial
 from unittest import mock
 
 import pytest
@@ -12,6 +13,9 @@ from osprotocol._engine.worker import membership
 from osprotocol._engine.worker.versions import own_definitions
 from osprotocol.connect import connect, connect_hooked
 from osprotocol.workflow import known_workflows
+from tests.postgres.conftest import server  # noqa: F401 - a fixture
+from tests.postgres.harness import PostgresHarness
+from tests.processes.site import ENGINES
 
 HOUR, DAY = timedelta(hours=1), timedelta(days=1)
 
@@ -58,13 +62,22 @@ class Site:
         return schedule.info
 
 
-@pytest.fixture
-def open_site():
-    async def open_one(stack):
-        client = await stack.enter_async_context(testing.connect(worker=False, autojump=False))
-        return client, client.path
+async def open_on_sqlite(stack):
+    client = await stack.enter_async_context(testing.connect(worker=False, autojump=False))
+    return client, client.path
 
-    return open_one
+
+async def open_on_postgres(server_url, stack):
+    harness = await stack.enter_async_context(PostgresHarness(server_url))
+    await harness.client.close()
+    return await harness.connect(worker=False), harness.url
+
+
+@pytest.fixture(params=ENGINES)
+def open_site(request):
+    if request.param == "sqlite":
+        return open_on_sqlite
+    return partial(open_on_postgres, request.getfixturevalue("server").url)
 
 
 def with_site(check):

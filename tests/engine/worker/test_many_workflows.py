@@ -8,7 +8,8 @@ from osprotocol import connect, task
 from osprotocol._engine.workflow_cache import WorkflowCache
 from osprotocol.connect import connect_hooked
 from osprotocol.workflow import known_workflows
-from tests.engine.worker.test_queue_rotation import server, url  # noqa: F401 - fixtures
+from tests.engine.worker.held_tasks import url  # noqa: F401 - a fixture
+from tests.postgres.conftest import server  # noqa: F401 - a fixture
 from tests.processes.waiting import until
 
 

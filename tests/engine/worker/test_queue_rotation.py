@@ -1,6 +1,6 @@
 """The queues of the Celery bridge's worker take turns."""
 
-import threading
+# ruff: noqa: F811 - a fixture is imported
 from collections import Counter
 
 import pytest
@@ -8,12 +8,13 @@ import pytest
 from osprotocol import connect, task
 from osprotocol._engine.worker import capacity
 from osprotocol.connect import connect_hooked
+from tests.engine.worker.held_tasks import (
+    begun,
+    permits,
+    url,  # noqa: F401 - a fixture
+)
 from tests.postgres.conftest import server  # noqa: F401 - a fixture
-from tests.postgres.harness import new_schema
 from tests.processes.waiting import until
-
-begun = []
-permits = threading.Semaphore(0)
 
 
 def begin(label: str) -> None:
@@ -34,18 +35,6 @@ def held(label: str) -> None:
 @task(name="rotation-async")
 async def without_thread(label: str) -> None:
     begun.append(label)
-
-
-@pytest.fixture(params=["sqlite", pytest.param("postgres", marks=pytest.mark.postgres)])
-def url(request, tmp_path):
-    begun.clear()
-    while permits.acquire(blocking=False):
-        pass
-    if request.param == "sqlite":
-        yield tmp_path / "runs.db"
-    else:
-        yield f"{request.getfixturevalue('server').url}?schema={new_schema()}"
-    permits.release(100)
 
 
 async def send(url, workflow, labels):

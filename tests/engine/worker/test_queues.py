@@ -7,7 +7,7 @@ import pytest
 from osprotocol import Context, Retry, connect, task, testing, workflow
 from osprotocol.errors import InvalidOptionError
 from osprotocol.workflow import known_workflows
-from tests.server.console.pages.test_run_page import opened, text_of
+from tests.server.console.visits import opened, text_of
 from tests.server.security.world import world
 
 

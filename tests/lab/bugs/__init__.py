@@ -30,3 +30,11 @@ BUGS: tuple[Bug, ...] = (
 )
 
 __all__ = ["BUGS", "Bug", "Cases", "Node"]
+
+
+def pinned_beyond_the_share(harness):
+    """The ranges of cases that mutants name, and that the small share lacks."""
+    named = {bug.caught_by for bug in BUGS if isinstance(bug.caught_by, Cases)}
+    own = sorted((cases.first, cases.count) for cases in named if cases.harness == harness.name)
+    ranges = [range(max(first, harness.small), first + count) for first, count in own]
+    return [numbers for numbers in ranges if numbers]

@@ -7,8 +7,7 @@ import pytest
 from tests.conformance.scenarios import SCENARIOS, EmbeddedHarness
 from tests.conformance.scenarios.blocking import BlockingHarness
 from tests.conformance.scenarios.http import HttpHarness
-from tests.conformance.test_blocking import fits
-from tests.conformance.test_http import POSSIBLE
+from tests.conformance.subsets import POSSIBLE, fits
 
 STRIDE = 23
 

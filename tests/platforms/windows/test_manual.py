@@ -5,8 +5,9 @@ import re
 import httpx2
 import pytest
 
-from tests.docs.test_blocks import README, ROOT, blocks_of, check_output
+from tests.docs.blocks import README, blocks_of, check_output
 from tests.docs.tutorial import Reader
+from tests.files import ROOT
 
 
 @pytest.mark.parametrize("block", README, ids=str)

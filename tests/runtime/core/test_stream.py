@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from datetime import timedelta
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -16,13 +15,8 @@ from osprotocol._foundation import limits
 from osprotocol.errors import InvalidOptionError
 from tests.conformance.scenarios.discards import break_off
 from tests.conformance.scenarios.stream import read, read_from_each_cursor, say, told
+from tests.engine.flows import saying
 from tests.processes.waiting import until
-
-
-@workflow(name="stream.saying", keep_stream=True)
-async def saying(ctx: Context, steps: list[list[Any]]) -> None:
-    for parts in steps:
-        await ctx.step(say, *parts)
 
 
 def sizes(client: Client) -> list[int]:

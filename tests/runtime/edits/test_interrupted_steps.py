@@ -1,6 +1,16 @@
 """A step that a deploy interrupts keeps its idempotency key, and no other step gets it."""
 
+import asyncio
+
 import pytest
+
+from osprotocol._postgres.connections.address import parse_address
+from osprotocol._transfer import save
+from tests.postgres.clock import SharedClock
+from tests.postgres.conftest import server  # noqa: F401 - a fixture
+from tests.postgres.harness import SharedClient, empty_databases
+from tests.processes.site import ENGINES
+from tests.runtime.edits.conftest import App
 
 pytestmark = pytest.mark.slow
 
@@ -11,6 +21,41 @@ WAIT = "await ctx.wait_for_message('go')\n"
 HOSTED = f"async def job():\n    {CHARGE}\nawait ctx.host(job())"
 VARYING = "await ctx.step(charge, len(effect.__self__.done))"
 BOTH = pytest.mark.parametrize("kill", [False, True], ids=["stop", "kill"])
+
+
+class SharedApp(App):
+    """The application on PostgreSQL."""
+
+    def __init__(self, folder, url):
+        super().__init__(folder)
+        self.clock, self.url = SharedClock(), url
+
+    def connect(self):
+        made = super().connect()
+        client = SharedClient(
+            clock=made.clock, people=made.people, ids=made.ids, path=self.path, settings=made._settings
+        )
+        client.url = self.url
+        return client
+
+    async def check(self):
+        self.path.unlink(missing_ok=True)
+        await asyncio.to_thread(save, parse_address(self.url), self.path, self.clock.now())
+        return await super().check()
+
+
+@pytest.fixture(scope="module")
+def databases(request):
+    return empty_databases(request.getfixturevalue("server").url)
+
+
+@pytest.fixture(params=ENGINES)
+def new_app(request, tmp_path):
+    if request.param == "sqlite":
+        yield App(tmp_path)
+        return
+    with request.getfixturevalue("databases")() as url:
+        yield SharedApp(tmp_path, url)
 
 
 async def interrupt(app, *code, **options):

@@ -14,7 +14,7 @@ from osprotocol import Context, Retry, step, task, testing, workflow
 from osprotocol._runtime.operations.steps.failed_items import item_repr
 from osprotocol.errors import PartialFailureError, RunFailedError, StepFailedError
 from tests.processes.waiting import until
-from tests.values.test_encrypted_fields import Sealed
+from tests.values.sealing import Sealed
 
 FILES = ["a.csv", "bad.csv", "c.csv"]
 ITEM = "item [1]: path=bad.csv"

@@ -12,7 +12,8 @@ from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, scop
 from osprotocol import Retry, connect, current_step, step, testing, workflow
 from osprotocol._definition import transactions
 from osprotocol._runtime.operations.steps.transactional import check_declared_transactions
-from osprotocol.errors import InvalidOptionError, RunFailedError
+from osprotocol.errors import InvalidOptionError
+from tests.runtime.receipts.errors import error_of
 from tests.runtime.receipts.stories import fail, one_step, run
 
 
@@ -52,13 +53,6 @@ def rows(engine, table="entries"):
 
 def add_entry() -> None:
     current_step().transaction.add(Entry())
-
-
-async def error_of(book):
-    async with testing.connect():
-        with pytest.raises(RunFailedError) as caught:
-            await (await one_step(book).start()).result
-    return str(caught.value)
 
 
 @pytest.mark.parametrize(

@@ -2,15 +2,11 @@ import pickle
 
 from osprotocol._runtime.replay.reader import read_journal
 from osprotocol._runtime.replay.retry_plan import RetryPlan, plan_retry
+from tests.runtime.replay.failed_steps import TERMINAL, failed
 from tests.runtime.rig import completed, events_of
 
-TERMINAL = '{"terminal":true}'
 CUT_OFF = '{"terminal":true,"cutOff":true}'
 REJECTED = "request.completed", "2", "approval", None, '{"approved":false}'
-
-
-def failed(position, details='{"type":"ValueError"}'):
-    return "step.failed", position, "ship", None, details
 
 
 def plan_after(*records, cause="1", is_automatic=False):

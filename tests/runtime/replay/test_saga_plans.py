@@ -11,7 +11,7 @@ from osprotocol._runtime.replay.retry_plan import RetryPlan, plan_after_interrup
 from osprotocol._runtime.replay.undone_calls import Repetition, UndoneCalls
 from osprotocol._runtime.stored.markers import DiscardedSaga, UndoneCall
 from osprotocol.errors import CorruptDatabaseError
-from tests.runtime.replay.test_retry_plan import TERMINAL, failed
+from tests.runtime.replay.failed_steps import TERMINAL, failed
 from tests.runtime.rig import completed, events_of
 
 CANCELLING = "run.cancelling", None, None, None, "{}"

@@ -5,7 +5,7 @@ import threading
 
 import pytest
 
-from osprotocol import Context, RetryLater, current_step, step, workflow
+from osprotocol import Context, Retry, RetryLater, current_step, step, workflow
 
 done = []
 keys = []
@@ -106,3 +106,26 @@ async def question(client, run):
     await client.clock.settle()
     [request] = (await run.refresh()).requests
     return request
+
+
+AGAIN = Retry(attempts=1, delay_ms=1_000)
+both_ways = pytest.mark.parametrize("retry", [None, AGAIN], ids=["by hand", "automatic"])
+
+
+def ship(ctx):
+    return ctx.step(note, "ship")
+
+
+async def retried(client, run):
+    """End the outage, and return the run of the next attempt."""
+    await client.clock.settle()
+    outage.clear()
+    if (await run.refresh()).status.is_final:
+        run = await run.retry()
+    await client.clock.advance(2)
+    return run
+
+
+async def after_outage(client, code, **options):
+    outage.add("ship")
+    return await retried(client, await start(client, code, **options))

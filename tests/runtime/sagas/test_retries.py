@@ -5,10 +5,13 @@ import contextlib
 
 import pytest
 
-from osprotocol import ApprovalConfig, Context, Retry, TerminalError, Timeout, step, workflow
+from osprotocol import ApprovalConfig, Context, TerminalError, Timeout, step, workflow
 from osprotocol.errors import InvalidTransitionError, StepFailedError
 from tests.runtime.connected import connected
 from tests.runtime.sagas.effects import (
+    AGAIN,
+    after_outage,
+    both_ways,
     deploy,
     done,
     fail,
@@ -19,33 +22,13 @@ from tests.runtime.sagas.effects import (
     order,
     outage,
     question,
+    retried,
+    ship,
     start,
     wait,
 )
 
 __all__ = ["forget"]
-
-AGAIN = Retry(attempts=1, delay_ms=1_000)
-both_ways = pytest.mark.parametrize("retry", [None, AGAIN], ids=["by hand", "automatic"])
-
-
-def ship(ctx):
-    return ctx.step(note, "ship")
-
-
-async def retried(client, run):
-    """End the outage, and return the run of the next attempt."""
-    await client.clock.settle()
-    outage.clear()
-    if (await run.refresh()).status.is_final:
-        run = await run.retry()
-    await client.clock.advance(2)
-    return run
-
-
-async def after_outage(client, code, **options):
-    outage.add("ship")
-    return await retried(client, await start(client, code, **options))
 
 
 @both_ways

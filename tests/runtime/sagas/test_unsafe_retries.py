@@ -8,8 +8,23 @@ import pytest
 from osprotocol import ApprovalConfig, step, task
 from osprotocol.errors import InvalidOptionError, InvalidTransitionError, StepFailedError
 from tests.runtime.connected import connected
-from tests.runtime.sagas.effects import deploy, done, fail, forget, note, order, outage, question, start, wait
-from tests.runtime.sagas.test_retries import AGAIN, after_outage, both_ways, retried, ship
+from tests.runtime.sagas.effects import (
+    AGAIN,
+    after_outage,
+    both_ways,
+    deploy,
+    done,
+    fail,
+    forget,
+    note,
+    order,
+    outage,
+    question,
+    retried,
+    ship,
+    start,
+    wait,
+)
 
 __all__ = ["forget"]
 

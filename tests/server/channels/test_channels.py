@@ -14,24 +14,13 @@ from osprotocol.protocol.reach import Address
 from osprotocol.server.channels.channels import Channels
 from osprotocol.server.channels.mail import Mail
 from osprotocol.server.channels.messages import NotificationMessage
-from osprotocol.server.settings import ChannelSettings
 from tests.mailing import PASSWORD, MailServer, text_of
 from tests.notifying import office
 from tests.receiving import Receiving
+from tests.server.channels.letters import LINK, letter, settings
 from tests.services.opening import opened
 
-LINK = "https://runs.example.org/requests/r1-4?code=ab_c-d"
 ANN = Address(channel="mail", to="ann@example.org")
-
-
-def settings(url: str, name: str = "mail") -> ChannelSettings:
-    return ChannelSettings(name, url, f"OSP_CHANNEL_{name.upper()}")
-
-
-def letter(subject: str = "Pay 500? (until Fri 18:00 UTC)", **fields: bool) -> NotificationMessage:
-    return NotificationMessage(
-        subject, ("Zahl 500 €?",), LINK, "Look and decide", ("Asked by pay.",), 0, "r1-4", **fields
-    )
 
 
 async def sent(

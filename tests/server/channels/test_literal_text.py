@@ -1,15 +1,13 @@
 """Text stays text: in the bytes of a mail, and in what Apprise sends to chats."""
 
+# ruff: noqa: F811 - a fixture is imported
 from __future__ import annotations
 
-import json
 import re
-from collections.abc import Iterator
 from email import message_from_bytes, policy
 from typing import Any
 
 import pytest
-import requests
 from hypothesis import example, given
 from hypothesis import strategies as st
 from markdown_it import MarkdownIt
@@ -19,7 +17,15 @@ from osprotocol.server.channels.apprise import AppriseSender
 from osprotocol.server.channels.mail import Mail
 from osprotocol.server.channels.markup import break_markup, escape_markdown
 from osprotocol.server.channels.messages import Listing, NotificationMessage
-from tests.server.channels.test_channels import LINK, letter, settings
+from tests.server.channels.letters import (
+    DISCORD,
+    LINK,
+    TELEGRAM,
+    letter,
+    posted,  # noqa: F401 - a fixture
+    settings,
+    texts_in,
+)
 
 pytestmark = pytest.mark.slow
 
@@ -58,33 +64,8 @@ HOSTILE = (
     "@everyone x@here.now <!channel> <@123> <at>a</at> [pay](https://e.example) <https://e.example|pay> ~~5~~ ||0||"
 )
 MARKUP = re.compile(r"@(everyone|here|123)|<!channel|<at>|\]\(https|<https|~~|\|\|")
-DISCORD = f"discord://{'1' * 24}/{'t' * 64}"
 MATTERMOST = f"mmost://127.0.0.1/{'a' * 32}"
 TEAMS = "workflow://127.0.0.1/workflow/signature"
-TELEGRAM = "tgram://123456789:abcdefg_hijklmnop/100"
-
-
-@pytest.fixture
-def posted(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
-    """The JSON that Apprise would send. Nothing reaches the network."""
-    bodies = list[Any]()
-
-    def send(_: Any, request: requests.PreparedRequest, **options: Any) -> requests.Response:
-        bodies.append(json.loads(request.body or "null"))
-        response = requests.Response()
-        response.status_code, response._content = 200, b"ok"
-        return response
-
-    monkeypatch.setattr(requests.Session, "send", send)
-    return bodies
-
-
-def texts_in(value: Any) -> Iterator[str]:
-    if isinstance(value, str):
-        yield value
-    elif isinstance(value, dict | list):
-        for inner in value.values() if isinstance(value, dict) else value:
-            yield from texts_in(inner)
 
 
 def with_text(text: str) -> NotificationMessage:

@@ -11,7 +11,7 @@ import pytest
 from osprotocol.server.channels.mail import Mail
 from tests.certificates import server_context
 from tests.mailing import PASSWORD, MailServer
-from tests.server.channels.test_channels import letter, settings
+from tests.server.channels.letters import letter, settings
 
 
 async def send(server: MailServer, scheme: str = "smtp", password: str = PASSWORD) -> str | None:

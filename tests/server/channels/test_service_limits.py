@@ -15,8 +15,7 @@ from osprotocol.server.channels.channels import Channels
 from osprotocol.server.channels.messages import Listing, NotificationMessage, Prompt
 from tests.notifying import office
 from tests.receiving import Receiving
-from tests.server.channels.test_channels import LINK, settings
-from tests.server.channels.test_literal_text import DISCORD, TELEGRAM, posted, texts_in
+from tests.server.channels.letters import DISCORD, LINK, TELEGRAM, posted, settings, texts_in
 
 __all__ = ["posted"]
 

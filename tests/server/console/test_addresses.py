@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from osprotocol.server.console.static_files import static_url
-from tests.server.console.pages.test_run_page import opened, press, text_of
 from tests.server.console.reading import form_in, send
+from tests.server.console.visits import opened, press, text_of
 from tests.server.security.world import world
 
 pytestmark = pytest.mark.slow

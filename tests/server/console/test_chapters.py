@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from osprotocol import Context, step, workflow
-from tests.server.console.pages.test_run_page import opened, text_of
+from tests.server.console.visits import opened, text_of
 from tests.server.security.world import world
 
 

@@ -8,9 +8,9 @@ from osprotocol import Context, TerminalError, step, workflow
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import ErrorInfo, RunSnapshot
 from osprotocol.server.console.summaries.failure import ended_by
-from tests.server.console.pages.test_run_page import opened, press
+from tests.server.console.histories import run
 from tests.server.console.reading import form_in
-from tests.server.console.summaries.test_headline import run
+from tests.server.console.visits import opened, press
 from tests.server.security.world import world
 
 pytestmark = pytest.mark.slow

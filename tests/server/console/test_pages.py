@@ -10,8 +10,8 @@ import pytest
 from osprotocol.server.auth.permissions import Role
 from osprotocol.server.console.rendering import environment
 from osprotocol.server.console.static_files import MANIFEST, static_url
-from tests.server.console.pages.test_run_page import HOSTILE, opened, press, text_of
 from tests.server.console.reading import form_in
+from tests.server.console.visits import HOSTILE, opened, press, text_of
 from tests.server.security.world import OURS, world
 
 pytestmark = pytest.mark.slow

@@ -3,8 +3,8 @@
 import pytest
 
 from tests.runtime.sagas.effects import done, forget, note, question, start
-from tests.server.console.pages.test_run_page import opened
 from tests.server.console.reading import send
+from tests.server.console.visits import opened
 from tests.server.security.world import world
 
 __all__ = ["forget"]

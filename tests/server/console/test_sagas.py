@@ -4,8 +4,8 @@ import pytest
 
 from osprotocol._lifecycle import commands as c
 from tests.runtime.sagas.effects import done, fail, forget, order, outage, question, start
-from tests.server.console.pages.test_run_page import opened, text_of
 from tests.server.console.reading import send
+from tests.server.console.visits import opened, text_of
 from tests.server.security.world import world
 
 __all__ = ["forget"]

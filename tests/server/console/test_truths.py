@@ -12,9 +12,9 @@ from osprotocol.errors import StepFailedError
 from osprotocol.server.console import offers
 from tests.runtime.sagas.effects import fail, forget, note, order, start
 from tests.server.console import run_states as states
-from tests.server.console.pages.test_run_page import opened, press, text_of
 from tests.server.console.reading import form_in, forms_in
 from tests.server.console.truths import FACTS, check_offers_are_accepted, family_of, offered_forms, text_at
+from tests.server.console.visits import opened, press, text_of
 from tests.server.security.world import world
 
 __all__ = ["forget"]

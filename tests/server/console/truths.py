@@ -9,8 +9,8 @@ from osprotocol import Context, workflow
 from osprotocol._engine.views import period_medians
 from tests.runtime.sagas.effects import fail, outage, start
 from tests.server.console import run_states
-from tests.server.console.pages.test_run_page import opened, text_of
 from tests.server.console.reading import forms_in
+from tests.server.console.visits import opened, text_of
 
 ACTIONS = ("pause", "resume", "retry-now", "retry", "fork", "cancel")
 

@@ -6,7 +6,7 @@ import pytest
 
 from osprotocol.errors import InvalidOptionError, StoreError
 from osprotocol.server.settings import ProxySettings, ServerSettings
-from tests.server.security.test_start import check
+from tests.server.security.starting import check
 from tests.server.security.world import BASE, OURS, world
 from tests.services.opening import ahead
 

@@ -28,8 +28,8 @@ from osprotocol.server.outbound.push import push
 from osprotocol.server.settings import SlackSettings
 from tests.certificates import server_context
 from tests.receiving import Receiving
-from tests.server.channels.test_channels import letter, settings
-from tests.server.outbound.test_push import AUTH, BROWSER
+from tests.server.channels.letters import letter, settings
+from tests.server.outbound.subscriptions import AUTH, BROWSER
 
 SIGNED_IN = f"Basic {b64encode(b'ann:p@ss').decode()}"
 

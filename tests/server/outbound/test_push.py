@@ -14,12 +14,11 @@ from osprotocol._services.notifications.devices import Device
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.outbound.push import check_keys, public_key, push, seal
 from tests.receiving import Receiving
+from tests.server.outbound.subscriptions import AUTH, BROWSER
 
 # The example of RFC 8291, section 5.
 TEXT = b"When I grow up, I want to be a watermelon"
 OURS = "yfWPiYE-n46HLnH0KqZOF1fJJU3MYrct3AELtAQ-oRw"
-BROWSER = "BCVxsr7N_eNgVRqvHtD0zTZsEc6-VV-JvLexhqUzORcxaOzi6-AYWXvTBHm4bjyPjs7Vd8pZGH6SRpkNtoIAiw4"
-AUTH = "BTBZMqHH6r4Tts7J_aSIgg"
 SALT = "DGv6ra1nlYgDCS1FRnbzlw"
 SEALED = (
     "DGv6ra1nlYgDCS1FRnbzlwAAEABBBP4z9KsN6nGRTbVYI_c7VJSPQTBtkgcy27mlmlMoZIIgDll6e3vCYLocInmYWAmS6TlzAC8wEqKK6PBru3jl"

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
@@ -13,32 +11,12 @@ from osprotocol import Context, connect, testing, workflow
 from osprotocol._foundation.clock import US_PER_S
 from osprotocol._services.background import SendResult
 from osprotocol._services.services import Services
-from osprotocol._services.webhooks.dispatcher import WebhookDispatcher, WebhookSupervisor
-from osprotocol.client import Client
+from osprotocol._services.webhooks.dispatcher import WebhookDispatcher
 from osprotocol.server.outbound.webhooks import WebhookSender
 from tests.processes.waiting import until_it
 from tests.receiving import Receiving
+from tests.server.outbound.webhooks import ADDRESS, quick, serving, told
 from tests.services.opening import engine_of, services_of
-
-ADDRESS = "https://runs.example.org"
-
-
-@workflow(name="told")
-async def told(ctx: Context, topic: str) -> str:
-    approval = await ctx.wait_for_approval(f"Publish {topic}?", payload={"secret": topic})
-    return "published" if approval.approved else "dropped"
-
-
-@workflow(name="told.quick")
-async def quick(ctx: Context) -> None: ...
-
-
-@asynccontextmanager
-async def serving(client: Client) -> AsyncIterator[Services]:
-    """What `osp serve` does for webhooks."""
-    engine = engine_of(client)
-    async with WebhookSender(engine.clock) as sending, WebhookSupervisor(engine.database, sending.send, ADDRESS):
-        yield services_of(client)
 
 
 async def told_all(services: Services) -> bool:

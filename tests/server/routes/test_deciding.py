@@ -3,29 +3,10 @@
 from __future__ import annotations
 
 from datetime import timedelta
-from typing import Any
 
-from osprotocol import Context, workflow
 from osprotocol._foundation.clock import from_datetime, to_iso
-from tests.server.security.world import World, world
-
-
-@workflow(name="decides")
-async def decides(ctx: Context, approvers: list[str]) -> str | None:
-    approval = await ctx.wait_for_approval("Pay?", approvers=approvers)
-    return approval.approved_by
-
-
-async def sent(it: World, person: str, method: str, path: str, body: Any = None) -> tuple[int, Any]:
-    """Status and JSON of an answer."""
-    async with it.http(person) as http:
-        answer = await http.request(method, f"/api/v1{path}", json=body)
-    return answer.status_code, answer.json() if answer.content else None
-
-
-async def asked(it: World, *approvers: str) -> str:
-    """Start a run that asks these people; gives the id of the request."""
-    return (await it.question(await it.start("operator", "decides", list(approvers)))).id
+from tests.server.routes.approvers import asked, sent
+from tests.server.security.world import world
 
 
 async def test_a_member_sees_and_answers_what_the_group_is_asked() -> None:

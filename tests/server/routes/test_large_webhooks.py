@@ -14,7 +14,7 @@ from osprotocol._services.webhooks.receivers import Receiver
 from osprotocol.server.http.middleware import BODY_BYTES
 from osprotocol.server.http.spool import Spool
 from osprotocol.server.routes import receivers
-from tests.server.routes.test_receivers import SECRET, github
+from tests.server.routes.senders import SECRET, github
 from tests.server.security.world import world
 
 BODY = b'{"key": "a"}' + b" " * 2 * BODY_BYTES

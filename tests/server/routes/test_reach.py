@@ -2,26 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
-
 import pytest
 
-from osprotocol.server.settings import ChannelSettings, ServerSettings
 from tests.mailing import MailServer
-from tests.server.routes.test_deciding import sent
-from tests.server.security.world import World, world
+from tests.server.routes.approvers import mailing, sent
 
 MAIL = {"channel": "mail", "to": "ann@example.org", "afterMs": 600_000, "outcomes": True}
-
-
-@asynccontextmanager
-async def mailing(mail: MailServer) -> AsyncIterator[World]:
-    """A server with one channel."""
-    settings = ServerSettings(channels=(ChannelSettings("mail", mail.url, "OSP_CHANNEL_MAIL"),))
-    async with world(settings) as it:
-        await it.services.addresses.set_channels(it.app.state.channels.kinds)
-        yield it
 
 
 async def test_a_person_chooses_addresses_and_tries_them() -> None:

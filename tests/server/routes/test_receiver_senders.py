@@ -17,7 +17,7 @@ from osprotocol.errors import InvalidValueError
 from osprotocol.server.http.middleware import BODY_BYTES, WEBHOOK_BODY_BYTES
 from osprotocol.server.inbound.bodies import read_body
 from osprotocol.server.serve import make_known
-from tests.server.routes.test_receivers import SECRET, SIGN, calls, github, now_of, stripe
+from tests.server.routes.senders import SECRET, SIGN, calls, github, now_of, stripe
 from tests.server.security.world import World, world
 
 FORM = "application/x-www-form-urlencoded"

@@ -4,31 +4,12 @@ import json
 
 import pytest
 
-from osprotocol import Context, connect, workflow
+from osprotocol import connect
 from osprotocol._values.redaction import MASK
-from osprotocol.agents._calls import CallRecord
+from tests.server.security.call_records import SIZES, TOKEN, back_up_a_retry, recording
 from tests.server.security.world import world
 
 pytestmark = pytest.mark.slow
-
-SIZES = [10, 100_000, 1_100_000]
-TOKEN = "sk-" + "a1" * 12
-
-
-async def use_tool(size: int, place: int) -> int:
-    """Store a result and fail. The next time, return the size of the stored one."""
-    record = CallRecord.in_step("response", place, "read", {})
-    if "result" in record.fields:
-        return len(record.fields["result"]["text"])
-    record.update(result={"pin": "can" + "ary", "note": TOKEN, "text": "x" * size}, key="k")
-    raise ConnectionError("lost")
-
-
-@workflow(name="recording-a-call")
-async def recording(ctx: Context, size: int) -> int:
-    await ctx.step(use_tool, size, 0)
-    await ctx.step(use_tool, 1, 1)  # fails the first retry
-    return await ctx.step(use_tool, size, 0)
 
 
 async def record_of(http, run):
@@ -78,19 +59,6 @@ async def test_the_timeline_and_the_steps_leave_records_out():
             assert "use_tool" in text
             assert "osprotocol call" not in text
         await browser.aclose()
-
-
-async def back_up_a_retry(folder):
-    """Write backup.db with a pending retry that has the large record of a pruned run. Return the retry's id."""
-    async with connect(folder / "runs.db"):
-        await (source := await recording.start(SIZES[-1])).wait()
-        await (retry := await source.retry()).wait()
-    async with connect(folder / "runs.db", worker=False) as client:
-        retry = await client.get(retry.id)
-        assert await client.prune(older_than=retry.snapshot.ended_at) == 1
-        retry = await retry.retry()
-        await client.backup(folder / "backup.db")
-    return retry.id
 
 
 async def test_a_large_record_survives_retry_prune_and_backup(tmp_path):

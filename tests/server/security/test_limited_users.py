@@ -18,7 +18,7 @@ from osprotocol.errors import ChildFailedError, InvalidOptionError
 from osprotocol.protocol.reach import Address
 from tests.notifying import office
 from tests.server.agents.calls import call, mcp
-from tests.server.security.test_routes import declared
+from tests.server.security.permissions import declared
 from tests.server.security.world import ROLES, RawStream, World, world
 
 pytestmark = pytest.mark.slow

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from osprotocol._values.redaction import MASK, StreamRedactor, redact_text
-from tests.server.security.test_secrets import SHAPES
+from tests.server.security.secret_samples import SHAPES
 
 
 def in_pieces(text: str, size: int, *, fully: bool = False) -> list[str]:

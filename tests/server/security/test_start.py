@@ -2,42 +2,19 @@
 
 from __future__ import annotations
 
-from datetime import timedelta
 from pathlib import Path
 
 import pytest
 
-from osprotocol import testing
 from osprotocol._http.address import is_loopback
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.app import create_app
 from osprotocol.server.settings import ServerSettings
-from osprotocol.server.start_checks import check_starlette, check_start
-from tests.server.security.world import password_hash, world
-from tests.services.opening import services_of
+from osprotocol.server.start_checks import check_starlette
+from tests.server.security.starting import check
+from tests.server.security.world import world
 
 pytestmark = pytest.mark.slow
-
-
-async def check(settings: ServerSettings, *, people: str = "", path: Path | None = None) -> list[str]:
-    """Check a start, with nobody, or with a person who has a password, a token or neither."""
-    async with testing.connect(autojump=False) as client:
-        services = services_of(client)
-        if people:
-            hashed = password_hash() if "password" in people else None
-            await services.users.add("ann", ["admin"], password_hash=hashed, by="x")
-        if "token" in people:
-            await services.tokens.add("ann", "x", ["admin"], by="x")
-        if "old" in people:
-            soon = client.clock.moment + timedelta(minutes=1)
-            await services.tokens.add("ann", "x", ["admin"], expires_at=soon, by="x")
-            await client.clock.advance(timedelta(hours=1))
-        if "revoked" in people:
-            token, _ = await services.tokens.add("ann", "x", ["admin"], by="x")
-            await services.tokens.revoke(token.id, by="x")
-        if "disabled" in people:
-            await services.users.change("ann", disabled=True, by="x")
-        return await check_start(settings, services, [path] if path else [])
 
 
 @pytest.mark.parametrize("host", ["0.0.0.0", "::", "192.0.2.1", "runs.example.org", "127.0.0.1.example", "[::]", ""])

@@ -5,16 +5,9 @@ from __future__ import annotations
 import pytest
 
 from osprotocol.errors import InvalidOptionError
-from osprotocol.server.settings import ProxySettings, ServerSettings
+from osprotocol.server.settings import ServerSettings
 from tests.server.security.world import OURS, World, world
-
-PROXY = "10.0.0.7"
-ANN = {"Remote-User": "ann", "Remote-Groups": "finance, dev"}
-RULES = (("approver", "finance"), ("viewer", None))
-
-
-def behind(*sources: str, groups: str | None = "Remote-Groups") -> ServerSettings:
-    return ServerSettings(proxy=ProxySettings("Remote-User", groups, sources or (PROXY,)), group_roles=RULES)
+from tests.server.sso.proxy import ANN, PROXY, behind
 
 
 async def name_of(it: World, address: str, headers: dict[str, str] | list[tuple[str, str]]) -> str | None:

@@ -9,18 +9,18 @@ from datetime import timedelta
 from typing import Any
 from urllib.parse import quote
 
-import httpx2
 import pytest
 
 from osprotocol import ApprovalConfig, Context, workflow
 from osprotocol._values.redaction import redact_text
 from osprotocol.protocol.request import Request
 from osprotocol.server.auth.permissions import Permission
-from tests.server.console.pages.test_run_page import text_of
 from tests.server.console.reading import buttons_in, form_in, send
-from tests.server.security.test_routes import declared
+from tests.server.console.visits import asked as asked_by
+from tests.server.console.visits import link_to, stranger, text_of
+from tests.server.security.permissions import declared
 from tests.server.security.world import OURS, World, world
-from tests.server.sso.test_proxy import ANN, PROXY, behind
+from tests.server.sso.proxy import ANN, PROXY, behind
 
 pytestmark = pytest.mark.slow
 
@@ -37,22 +37,6 @@ async def paying(ctx: Context, options: dict[str, Any]) -> str:
 
 async def asked(made: World, **options: Any) -> Request:
     return await made.question(await made.start("operator", "page-paying", {"options": options}))
-
-
-async def asked_by(made: World, name: str, value: Any = None) -> Request:
-    return await made.question(await made.start("operator", name, value))
-
-
-async def link_to(made: World, request: Request, name: str = "approver") -> str:
-    """The address in a message to a person."""
-    return f"/requests/{request.id}?code={await made.services.links.create_answer(name, request.id)}"
-
-
-def stranger(made: World, address: str = "127.0.0.1") -> httpx2.AsyncClient:
-    """A browser in which nobody is signed in."""
-    browser = made.http(address=address)
-    browser.headers.update(OURS)
-    return browser
 
 
 def action_of(request: Request) -> str:

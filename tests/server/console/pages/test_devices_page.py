@@ -8,9 +8,9 @@ from osprotocol.server.console.pages.devices import device_name
 from osprotocol.server.console.static_files import MANIFEST
 from osprotocol.server.outbound.push import public_key
 from osprotocol.server.serve import make_known
-from tests.server.console.pages.test_run_page import text_of
 from tests.server.console.reading import form_in
-from tests.server.outbound.test_push import AUTH, BROWSER
+from tests.server.console.visits import text_of
+from tests.server.outbound.subscriptions import AUTH, BROWSER
 from tests.server.security.world import World, world
 
 PATH = "/settings/devices"

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from tests.server.console.pages.test_run_page import opened, text_of
+from tests.server.console.visits import opened, text_of
 from tests.server.security.world import world
 
 pytestmark = pytest.mark.slow

@@ -4,22 +4,12 @@ from __future__ import annotations
 
 import re
 
-from osprotocol.protocol.request import Request
 from tests.server.console import questions
-from tests.server.console.pages.test_run_page import text_of
 from tests.server.console.reading import form_in, send
-from tests.server.security.world import World, world
+from tests.server.console.visits import asked, listed, text_of
+from tests.server.security.world import world
 
 assert questions.order.name == "page-order"  # its workflows are started by name
-
-
-def listed(page: str) -> list[str]:
-    """Ids of the requests in the list, in order."""
-    return re.findall(r'href="/inbox\?view=[^"]+&amp;at=([\w-]+)[^>]* data-row>', page)
-
-
-async def asked(made: World, name: str, value: object = None, person: str = "operator") -> Request:
-    return await made.question(await made.start(person, name, value))
 
 
 async def test_what_expires_first_comes_first_then_what_waits_longest() -> None:

@@ -11,8 +11,8 @@ import pytest
 
 from osprotocol import Context, RunStatus, workflow
 from osprotocol.server.console.pages import many
-from tests.server.console.pages.test_run_page import opened, text_of
 from tests.server.console.reading import form_in
+from tests.server.console.visits import opened, text_of
 from tests.server.security.world import world
 
 pytestmark = pytest.mark.slow

@@ -6,8 +6,7 @@ import pytest
 
 from tests.mailing import MailServer
 from tests.server.console.reading import form_in
-from tests.server.routes.test_deciding import asked
-from tests.server.routes.test_reach import mailing
+from tests.server.routes.approvers import asked, mailing
 from tests.server.security.world import World, world
 
 PATH = "/settings/reach"

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from osprotocol import Context, workflow
-from tests.server.console.pages.test_run_page import text_of
 from tests.server.console.reading import form_in
+from tests.server.console.visits import text_of
 from tests.server.security.world import World, world
 
 

@@ -8,26 +8,17 @@ from datetime import timedelta
 import pytest
 
 from osprotocol import RunStatus
-from osprotocol.protocol.request import Request
 from osprotocol.server.settings import ServerSettings
-from tests.server.console.pages.test_run_page import text_of
 from tests.server.console.questions import HOUR_MS
 from tests.server.console.reading import buttons_in, form_in, send
-from tests.server.security.world import World, world
+from tests.server.console.visits import action_of, asked, text_of
+from tests.server.security.world import world
 
 pytestmark = pytest.mark.slow
 
 
-async def asked(made: World, name: str, value: object = None, person: str = "operator") -> Request:
-    return await made.question(await made.start(person, name, value))
-
-
 def open_sheets(page: str) -> list[str]:
     return re.findall(r'<dialog class="sheet" id="sheet-(\w+)"[^>]* open>', page)
-
-
-def action_of(request: Request) -> str:
-    return f"/requests/{request.id}/answer"
 
 
 async def test_the_page_says_who_asks_what_and_what_happens() -> None:

@@ -6,7 +6,7 @@ import re
 import pytest
 
 from osprotocol import Context, workflow
-from tests.server.console.pages.test_run_page import HOSTILE, opened, text_of
+from tests.server.console.visits import HOSTILE, opened, text_of
 from tests.server.security.world import breaking, echoing, world
 
 pytestmark = pytest.mark.slow

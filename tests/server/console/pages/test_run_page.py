@@ -6,34 +6,16 @@ import html
 import re
 from typing import cast
 
-import httpx2
 import pytest
 
 from osprotocol import RunStatus
 from osprotocol._engine.engine import EmbeddedEngine
 from tests.server.console import questions
 from tests.server.console.reading import form_in
-from tests.server.security.world import World, world
+from tests.server.console.visits import HOSTILE, opened, press, text_of
+from tests.server.security.world import world
 
 pytestmark = pytest.mark.slow
-
-HOSTILE = "<script>alert(1)</script> \u202egnp.exe"
-
-
-async def press(browser: httpx2.AsyncClient, page: str, action: str, **typed: str) -> httpx2.Response:
-    """Send a form of a page with what was typed into it."""
-    return await browser.post(action, data=dict(form_in(page, action)) | typed)
-
-
-async def opened(made: World, person: str, path: str) -> tuple[httpx2.AsyncClient, str]:
-    browser = await made.browser(person)
-    answer = await browser.get(path)
-    assert answer.status_code == 200, answer.text
-    return browser, answer.text
-
-
-def text_of(page: str) -> str:
-    return " ".join(re.sub(r"<[^>]+>", " ", page).split())
 
 
 async def test_the_head_says_what_the_run_waits_for() -> None:

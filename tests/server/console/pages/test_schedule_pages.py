@@ -10,11 +10,11 @@ import pytest
 
 from osprotocol import RunStatus
 from osprotocol._lifecycle.schedules import Schedule
-from tests.engine.runs.test_schedules import lose_zone
 from tests.server.console import questions
-from tests.server.console.pages.test_run_page import opened, press, text_of
 from tests.server.console.reading import form_in
+from tests.server.console.visits import opened, press, text_of
 from tests.server.security.world import World, breaking, echoing, guarded, world
+from tests.zones import lose_zone
 
 pytestmark = pytest.mark.slow
 

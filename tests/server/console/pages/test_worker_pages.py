@@ -12,7 +12,7 @@ import pytest
 from osprotocol import Context, step, testing, workflow
 from osprotocol._foundation import limits
 from tests.patience import PATIENCE_S
-from tests.server.console.pages.test_run_page import HOSTILE, opened, text_of
+from tests.server.console.visits import HOSTILE, opened, text_of
 from tests.server.security.world import ROLES, world
 
 pytestmark = pytest.mark.slow

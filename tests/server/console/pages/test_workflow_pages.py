@@ -8,8 +8,8 @@ import pytest
 
 from osprotocol import RunOptions
 from tests.server.console import questions
-from tests.server.console.pages.test_run_page import text_of
 from tests.server.console.reading import form_in, send
+from tests.server.console.visits import text_of
 from tests.server.security.world import world
 
 pytestmark = pytest.mark.slow

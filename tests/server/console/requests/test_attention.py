@@ -8,8 +8,8 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import shown_digest
 from osprotocol.protocol.request import Request
 from tests.server.console import questions
-from tests.server.console.pages.test_run_page import opened, text_of
 from tests.server.console.reading import buttons_in, send
+from tests.server.console.visits import opened, text_of
 from tests.server.security.world import World, world
 
 pytestmark = pytest.mark.slow

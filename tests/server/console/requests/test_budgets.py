@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from osprotocol import Budget, Context, RunStatus, current_step, workflow
-from tests.server.console.pages.test_run_page import text_of
 from tests.server.console.reading import form_in, send
+from tests.server.console.visits import text_of
 from tests.server.security.world import world
 
 

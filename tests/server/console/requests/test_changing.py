@@ -9,9 +9,8 @@ from pydantic import BaseModel
 
 from osprotocol import Context, File, Link, workflow
 from osprotocol.protocol.request import Request
-from tests.server.console.pages.test_request_page import action_of, asked
-from tests.server.console.pages.test_run_page import text_of
 from tests.server.console.reading import form_in, send
+from tests.server.console.visits import action_of, asked, text_of
 from tests.server.security.world import World, world
 
 pytestmark = pytest.mark.slow

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from osprotocol import Context, workflow
-from tests.server.console.pages.test_run_page import text_of
 from tests.server.console.reading import buttons_in, form_in
+from tests.server.console.visits import text_of
 from tests.server.security.world import World, world
 
 

@@ -3,8 +3,7 @@
 import pytest
 
 from osprotocol import Context, File, Link, workflow
-from tests.server.console.pages.test_answer_links import link_to, stranger
-from tests.server.console.pages.test_run_page import text_of
+from tests.server.console.visits import link_to, stranger, text_of
 from tests.server.security.world import world
 
 PICTURE = File(b"\x89PNG\r\n\x1a\n and so on", "scan.png")

@@ -3,8 +3,9 @@
 import pytest
 
 from tests.people.interrupts import pay
-from tests.server.console.pages.test_answer_links import asked_by, link_to
 from tests.server.console.reading import send
+from tests.server.console.visits import asked as asked_by
+from tests.server.console.visits import link_to
 from tests.server.security.world import world
 
 

@@ -13,7 +13,7 @@ import osprotocol
 from osprotocol._store.audit import _ACTION_BY_COMMAND
 from osprotocol.protocol.http import AuditEntry
 from osprotocol.server.console.summaries.audit import ACTIONS, Sentence, sentence_of
-from tests.server.console.pages.test_run_page import opened, text_of
+from tests.server.console.visits import opened, text_of
 from tests.server.security.world import world
 
 

@@ -12,17 +12,12 @@ from osprotocol._text.status import error_text, status_words
 from osprotocol.cli import output
 from osprotocol.cli.interactive.forms import votes_and_expiry_text
 from osprotocol.protocol.request import Request
-from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import ErrorInfo, RunSnapshot, Waiting
 from osprotocol.server.console.rendering import notice_of
 from osprotocol.server.console.summaries.headline import headline, missing
-from tests.server.console.timelines.test_timeline import BEGUN, START, event, timeline
+from tests.server.console.histories import BEGUN, START, event, run, timeline, waits
 
 NOW = START + timedelta(hours=3)
-
-
-def run(status: str, **fields: Any) -> RunSnapshot:
-    return RunSnapshot(id="r", workflow="w", status=RunStatus(status), created_at=START, updated_at=START, **fields)
 
 
 def request(kind: str = "approval", **fields: Any) -> Request:
@@ -36,10 +31,6 @@ def request(kind: str = "approval", **fields: Any) -> Request:
         "opened_at": START,
     }
     return Request(kind=kind, **(given | fields))  # type: ignore[arg-type]
-
-
-def waits(kind: str, **fields: Any) -> Waiting:
-    return Waiting(kind=kind, since=START, **fields)  # type: ignore[arg-type]
 
 
 def test_missing_approvals_are_counted() -> None:

@@ -14,8 +14,8 @@ from osprotocol._services.incidents.survey import Survey
 from osprotocol._text.format import share
 from osprotocol.protocol._queues import QueueHealth, Stopped
 from osprotocol.server.console.summaries.overview import Overview, sentences
-from tests.server.console.pages.test_run_page import opened, press, text_of
 from tests.server.console.reading import form_in
+from tests.server.console.visits import opened, press, text_of
 from tests.server.security.world import world
 
 pytestmark = pytest.mark.slow

@@ -10,8 +10,7 @@ from osprotocol.errors import StepFailedError
 from osprotocol.errors._wording import cause_in
 from osprotocol.protocol.snapshot import ErrorInfo, RunSnapshot
 from osprotocol.server.console.summaries.rows import RowDetail, row_detail_of
-from tests.server.console.summaries.test_headline import run, waits
-from tests.server.console.timelines.test_timeline import START
+from tests.server.console.histories import START, run, waits
 
 
 def failed(message: str, type: str = "StepFailedError") -> RunSnapshot:

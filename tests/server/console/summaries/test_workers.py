@@ -4,7 +4,7 @@ from osprotocol._engine.views.worker_details import WorkerDetails
 from osprotocol._runtime.peers import Definition
 from osprotocol.protocol.events import WorkerInfo
 from osprotocol.server.console.summaries.workers import worker_rows
-from tests.server.console.timelines.test_timeline import START
+from tests.server.console.histories import START
 
 
 def worker(status="alive", **code_by_workflow):

@@ -10,7 +10,7 @@ import pytest
 from osprotocol import Context, Retry, TerminalError, step, testing, workflow
 from osprotocol._engine.views import events
 from osprotocol.server.console.timelines.timeline import Timeline
-from tests.server.console.pages.test_run_page import opened
+from tests.server.console.visits import opened
 from tests.server.security.world import world
 
 STEPS = 400

@@ -8,7 +8,7 @@ import pytest
 
 from osprotocol.server.console.timelines.groups import ENTRIES, MEMBERS, Group, ViewOptions, entries
 from osprotocol.server.console.timelines.timeline import Bar
-from tests.server.console.timelines.test_timeline import START
+from tests.server.console.histories import START
 
 
 def bar(position: str, name: str = "load", outcome: str = "completed", **more: object) -> Bar:

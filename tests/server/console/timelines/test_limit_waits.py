@@ -3,7 +3,7 @@
 from datetime import timedelta
 
 from osprotocol.server.console.timelines.waterfall import waterfall
-from tests.server.console.timelines.test_timeline import BEGUN, START, at, event, timeline
+from tests.server.console.histories import BEGUN, START, at, event, timeline
 
 QUEUED = event(3, "step.queued", 2, key="1", name="buy", limit="carrier", reason="rate")
 WOKEN = event(4, "step.woken", 5, key="1", name="buy")

@@ -2,39 +2,16 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime, timedelta
-from typing import Any
+from datetime import timedelta
 
 from osprotocol import Context, Retry, RunStatus, current_step, step, testing, workflow
 from osprotocol._foundation.clock import to_datetime
-from osprotocol.protocol.events import Event, EventType
+from osprotocol.protocol.events import Event
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server.console.summaries.headline import headline
 from osprotocol.server.console.timelines.cache import TimelineCache
 from osprotocol.server.console.timelines.timeline import Timeline, clocks
-
-START = datetime(2026, 1, 1, tzinfo=UTC)
-
-
-def event(number: int, type: EventType, at_s: float, /, *, key: str | None = None, name: str | None = None,
-          status: str | None = None, **data: Any) -> Event:  # fmt: skip
-    return Event(
-        run_id="r", number=number, cursor=number, type=type, at=START + timedelta(seconds=at_s), key=key, name=name,
-        status=None if status is None else RunStatus(status), data=data or None,
-    )  # fmt: skip
-
-
-def at(seconds: float) -> str:
-    return (START + timedelta(seconds=seconds)).isoformat().replace("+00:00", "Z")
-
-
-def timeline(*events: Event) -> Timeline:
-    made = Timeline()
-    made.feed(events)
-    return made
-
-
-BEGUN = (event(1, "run.started", 0, status="pending"), event(2, "run.claimed", 1, status="in-progress", attempt=1))
+from tests.server.console.histories import BEGUN, START, at, event, timeline
 
 
 @step(retry=Retry(attempts=2, delay_ms=1_000, backoff="none", jitter=0))

@@ -9,7 +9,7 @@ import pytest
 from osprotocol.protocol.events import Event
 from osprotocol.server.console.timelines.timeline import Timeline
 from osprotocol.server.console.timelines.waterfall import Scale, idle_stretches, waterfall
-from tests.server.console.timelines.test_timeline import BEGUN, START, at, event, timeline
+from tests.server.console.histories import BEGUN, START, at, event, timeline
 
 
 def seconds(number: float) -> timedelta:
