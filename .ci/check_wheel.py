@@ -1,8 +1,12 @@
-"""Builds the wheel and tries it as a user would: in a clean environment, without extras."""
+"""Builds the wheel and tries it as a user would: in a clean environment, without extras.
+
+Also checks that the source distribution leaves out the recorded releases.
+"""
 
 import os
 import subprocess
 import sys
+import tarfile
 import tempfile
 import venv
 import zipfile
@@ -34,6 +38,7 @@ def main() -> None:
         scratch = Path(folder)
         wheel = build_wheel(scratch / "dist")
         check_contents(wheel)
+        check_sdist(scratch / "dist")
         bin_dir = install(wheel, scratch / "venv")
         check_import(bin_dir, scratch)
         check_command(bin_dir, scratch)
@@ -57,6 +62,16 @@ def check_contents(wheel: Path) -> None:
         sys.exit(f"the wheel lacks {missing}")
     if "osprotocol/py.typed" not in packed:
         sys.exit("the wheel lacks osprotocol/py.typed")
+
+
+def check_sdist(target: Path) -> None:
+    """Of the recorded releases, the source distribution has only their list, which the test suite imports."""
+    run(sys.executable, "-m", "build", "--sdist", "--no-isolation", "--outdir", str(target), str(ROOT))
+    (sdist,) = target.glob("*.tar.gz")
+    with tarfile.open(sdist) as archive:
+        packed = [path for name in archive.getnames() if (path := name.partition("/tests/releases/recorded/")[2])]
+    if packed != ["releases.txt"]:
+        sys.exit(f"of tests/releases/recorded, the source distribution must have only releases.txt, but has {packed}")
 
 
 def install(wheel: Path, target: Path) -> Path:

@@ -13,16 +13,24 @@ from tests.gate.rotation import SLICES
 from tests.gate.selection import select
 from tests.gate.sets import may_have_tests_of
 from tests.gate.stages import STAGES, stages_of_gate
+from tests.lab import golden
 from tests.lab.bugs import BUGS
-from tests.releases.catalog import RELEASES
+from tests.releases import dumps
+from tests.releases.catalog import RECORDED, RELEASES, require_recordings
+from tests.releases.upgrades import UPGRADES
 
 pytestmark = pytest.mark.agents  # the whole suite cannot be collected without the frameworks
+
+STORED_RUNS = "tests/releases/test_databases.py::test_stored_runs_finish_with_the_results_and_effects_of_their_release"
+STORED_AGENTS = "tests/agents/test_recorded_runs.py::test_stored_agents_finish_as_they_do_with_their_release"
+STORED_TASKS = "tests/celery/test_recorded_tasks.py::test_stored_tasks_finish_as_they_do_with_their_release"
 
 
 @pytest.fixture(scope="module")
 def suite(tmp_path_factory, worker_id):
     """Collecting takes many seconds, so the first worker does it for all."""
     skip_without_frameworks()
+    require_recordings()
     if worker_id == "master":
         return collect("tests")
     shared = tmp_path_factory.getbasetemp().parent / "suite.pickle"
@@ -84,6 +92,33 @@ def test_every_slice_finishes_the_stored_runs_of_each_release(in_every_slice):
     dumps = [f"sqlite-{release} stored by {release}" for release in RELEASES]
     dumps += [f"postgres-{release} stored by {release}" for release in RELEASES[1:]]  # the first had only SQLite
     assert [dump for dump in dumps if dump not in finished] == []
+
+
+def is_opened(dump, ids):
+    """Whether one of the cases finishes the runs of a recorded database."""
+    release, kind, name = *dump.relative_to(RECORDED).parts[:2], dumps.name_of(dump)
+    if kind == "stages":  # the small share of the harness goes through the list of stages, each with its schema
+        replayed = {(version, f"{stage.name}.sql") for version, stage in golden.kept()[: golden.HARNESS.small]}
+        replayed |= {(version, "schema.sql") for version, _ in replayed}
+        has_case = "tests/lab/test_small_shares.py::test_a_small_share_of_a_harness_holds[golden]" in ids
+        return has_case and (release, name) in replayed
+    id_by_kind = {
+        "databases": f"{STORED_RUNS}[{name} stored by {release}]",
+        "agents": f"{STORED_AGENTS}[{release}]" if name == "sqlite" else None,
+        "celery": f"{STORED_TASKS}[{release}-{name}]",
+    }
+    return id_by_kind.get(kind) in ids
+
+
+def test_every_recorded_database_is_opened(suite):
+    ids, recorded = {case.id for case in suite}, own_files(RECORDED, "**/*.sql*")
+    assert recorded
+    assert [dump for dump in recorded if not is_opened(dump, ids)] == []
+
+
+def test_every_upgrade_between_two_releases_is_opened(suite):
+    ids = {case.id for case in suite}
+    assert [upgrade for upgrade in UPGRADES if not is_opened(upgrade.dump, ids)] == []
 
 
 def test_each_agent_adapter_has_a_smoke_test():

@@ -8,7 +8,7 @@ import pytest
 
 from tests.lab.golden import folder_of, kept, load
 from tests.lab.golden_flows import STAGES
-from tests.releases.catalog import RELEASES
+from tests.releases.catalog import RELEASES, require_recordings
 
 # An event that a stage's journal must hold, or the last one that it ends with.
 HOLDS = {
@@ -27,6 +27,7 @@ HOLDS = {
 
 def test_every_stage_is_kept_for_every_version() -> None:
     """A version's folder is whole."""
+    require_recordings()
     assert {(version, stage.name) for version, stage in kept()} == {
         (version, stage.name) for version in RELEASES for stage in STAGES
     }
@@ -35,6 +36,7 @@ def test_every_stage_is_kept_for_every_version() -> None:
 @pytest.mark.parametrize("name", HOLDS)
 def test_a_kept_journal_holds_its_stage(name: str, tmp_path: Path) -> None:
     """So that a stage is not passed over unseen."""
+    require_recordings()
     for version, stage in kept():
         if stage.name == name:
             load(version, stage, tmp_path / f"{version}.db")

@@ -10,6 +10,7 @@ from tests.lab.__main__ import NAMES, load
 from tests.lab.bugs import pinned_beyond_the_share
 from tests.lab.harness import check_cases, check_small
 from tests.lab.soak import SECONDS
+from tests.releases.catalog import require_recordings
 
 SEEDED = (
     "bit_rot", "deliveries", "deploys", "histories", "oracle", "permutations", "power_loss", "real_histories",
@@ -39,6 +40,8 @@ def cases_of_slice(harness, number):
 
 @pytest.mark.parametrize("name", NAMES)
 def test_a_small_share_of_a_harness_holds(name):
+    if name == "golden":
+        require_recordings()
     harness = load(name)
     check_small(harness)
     for numbers in pinned_beyond_the_share(harness):

@@ -8,11 +8,25 @@ import tarfile
 import tempfile
 from functools import cache
 from pathlib import Path
+from unittest import SkipTest
 
 ROOT = Path(__file__).resolve().parents[2]
 RECORDED = Path(__file__).with_name("recorded")
 RELEASES = tuple((RECORDED / "releases.txt").read_text(encoding="utf-8").split())
 """Git revisions, oldest first. Each has a folder in `RECORDED`."""
+
+
+def require_recordings() -> None:
+    """Skip the calling test, or the test module that is being imported, if the recordings were left out."""
+    if not any((RECORDED / release).is_dir() for release in RELEASES):
+        raise SkipTest("the source distribution leaves out the recorded releases; a git checkout has them")
+
+
+def read_recorded(path: Path) -> bytes:
+    """Return the content of a recorded file, or skip the test if the recordings were left out."""
+    if path.is_relative_to(RECORDED):
+        require_recordings()
+    return path.read_bytes()
 
 
 def is_in_history(release: str) -> bool:

@@ -5,7 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.releases.catalog import RECORDED, environment_of
+from tests.releases.catalog import RECORDED, environment_of, read_recorded
 
 REMOTE = Path(__file__).with_name("remote")
 
@@ -24,4 +24,4 @@ def record(checkout: Path, folder: Path) -> None:
 
 def recorded(release: str) -> dict:
     """What `record` wrote."""
-    return json.loads((RECORDED / release / "client.json").read_text(encoding="utf-8"))
+    return json.loads(read_recorded(RECORDED / release / "client.json"))

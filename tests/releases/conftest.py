@@ -8,8 +8,13 @@ from tests.releases import databases
 
 @pytest.fixture
 def url(dump, request, tmp_path):
-    if dump.name.startswith("sqlite"):
-        return databases.load_sqlite(dump, tmp_path / "runs.db")
+    """The database of `dump`. With an `Upgrade` as the fixture's parameter, the database after that upgrade."""
+    upgrade, file = getattr(request, "param", None), tmp_path / "runs.db"
+    if (upgrade.store if upgrade else dump.name).startswith("sqlite"):
+        return upgrade.build(file, None) if upgrade else databases.load_sqlite(dump, file)
     from tests.postgres.harness import new_schema
 
-    return databases.load_postgres(dump, request.getfixturevalue("server").url, new_schema())
+    server_url, schema = request.getfixturevalue("server").url, new_schema()
+    if upgrade:
+        return upgrade.build(file, f"{server_url}?schema={schema}")
+    return databases.load_postgres(dump, server_url, schema)

@@ -1,9 +1,9 @@
 """Databases that a release wrote by running `programs`, as compressed SQL dumps in its folder ``databases``.
 
 ``sqlite-REV.sql.xz`` and ``postgres-REV.sql.xz`` hold the runs that release REV started. If REV is an earlier release,
-this one has upgraded or moved its file. The ``.json`` beside a dump names the runs, and has the results and effects
-with which REV itself finished them. From 0.3.0 on, it also has the calls of `programs.bank` with their idempotency
-keys: `payments_before` the dump, and `payments` after it.
+this one has upgraded or moved REV's file; see `upgrades`. The ``.json`` beside a release's own dump, its manifest,
+names the runs, and has the results and effects with which REV itself finished them. From 0.3.0 on, it also has the
+calls of `programs.bank` with their idempotency keys: `payments_before` the dump, and `payments` after it.
 """
 
 import contextlib
@@ -21,7 +21,7 @@ from pathlib import Path
 import apsw
 
 from tests.releases import dumps
-from tests.releases.catalog import RECORDED, RELEASES, environment_of
+from tests.releases.catalog import RECORDED, RELEASES, environment_of, read_recorded, require_recordings
 
 PROGRAMS = Path(__file__).with_name("programs")
 _SCHEMA = "recorded_release"
@@ -30,12 +30,17 @@ _PATIENCE_S = 300
 
 def recorded(store: str = "*", started_by: str = "*") -> list[Path]:
     """The recorded databases of all releases."""
+    require_recordings()
     pattern = f"databases/{store}-{started_by}{dumps.SUFFIX}"
     return [dump for release in RELEASES for dump in sorted((RECORDED / release).glob(pattern))]
 
 
 def manifest_of(dump: Path) -> dict:
-    return json.loads(_manifest_path(dump).read_text(encoding="utf-8"))
+    """Return the manifest of a dump. An upgraded or moved database shares that of the SQLite file it came from."""
+    started_by = dumps.name_of(dump).partition("-")[2]
+    if started_by and started_by != dump.parents[1].name:
+        dump = dumps.path_of(started_by, "sqlite")
+    return json.loads(read_recorded(_manifest_path(dump)))
 
 
 def _manifest_path(dump: Path) -> Path:
@@ -61,6 +66,13 @@ def load_sqlite(dump: Path, path: Path) -> str:
         with connection:
             connection.execute(dumps.read(dump))
     return str(path)
+
+
+def load_upgraded(dump: Path, path: Path, checkout: Path) -> str:
+    """Create a file from a dump, let the release in `checkout` upgrade it, and return its URL."""
+    url = load_sqlite(dump, path)
+    osp(checkout, "list", "--db", url)
+    return url
 
 
 def load_postgres(dump: Path, server_url: str, schema: str) -> str:
@@ -101,21 +113,22 @@ def store(scratch: Path, url: str, *modules: str, **variables: str) -> dict:
 
 
 def record(checkout: Path, folder: Path) -> None:
-    """Write the databases of the release in `checkout` into its folder, which is named after its revision."""
+    """Write the databases of the release in `checkout` into its folder, which is named after its revision.
+
+    These are its own runs on each engine, and the first release's file after its upgrade. The tests on Windows need
+    that file, because only the first release's program runs there.
+    """
     from tests.lab import golden
 
     release, target = folder.name, folder / "databases"
     target.mkdir(parents=True, exist_ok=True)
-    earlier = RELEASES[: RELEASES.index(release)] if release in RELEASES else RELEASES
-    inherited = {one: dumps.path_of(one, "sqlite") for one in earlier}
     with scratch_copy(checkout) as scratch:
         _record_own(scratch, str(scratch / "runs.db"), dump_sqlite, target / f"sqlite-{release}{dumps.SUFFIX}")
-        for one, dump in inherited.items():
-            url = load_sqlite(dump, scratch / f"{one}.db")
-            osp(scratch, "list", "--db", url)
-            write(target / dump.name, dump_sqlite(url), manifest_of(dump))
-        if (checkout / "src" / "osprotocol" / "_postgres").is_dir():
-            _record_postgres(scratch, inherited, target / f"postgres-{release}{dumps.SUFFIX}")
+        if release != RELEASES[0]:  # the first release had nothing to upgrade, and no PostgreSQL
+            oldest = dumps.path_of(RELEASES[0], "sqlite")
+            dumps.write(target / oldest.name, dump_sqlite(load_upgraded(oldest, scratch / "oldest.db", scratch)))
+            with empty_postgres() as url:
+                _record_own(scratch, url, dump_postgres, target / f"postgres-{release}{dumps.SUFFIX}")
     golden.record(checkout, folder)
 
 
@@ -135,15 +148,6 @@ def _postgres_binaries() -> Path:
     if binaries is None:
         raise RuntimeError("recording a release needs PostgreSQL; install it, or set OSP_POSTGRES_BIN")
     return binaries
-
-
-def _record_postgres(scratch: Path, inherited: dict[str, Path], own: Path) -> None:
-    with empty_postgres() as url:
-        _record_own(scratch, url, dump_postgres, own)
-    for one, dump in inherited.items():
-        with empty_postgres() as url:
-            osp(scratch, "move", f"{one}.db", url)
-            write(own.with_name(f"postgres-{one}{dumps.SUFFIX}"), dump_postgres(url), manifest_of(dump))
 
 
 def _record_own(scratch: Path, url: str, dump_of, dump: Path) -> None:

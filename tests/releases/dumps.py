@@ -3,7 +3,7 @@
 import lzma
 from pathlib import Path
 
-from tests.releases.catalog import RECORDED
+from tests.releases.catalog import RECORDED, read_recorded
 
 SUFFIX = ".sql.xz"
 
@@ -20,7 +20,7 @@ def name_of(dump: Path) -> str:
 
 def read(dump: Path) -> str:
     """Return the SQL of a dump. It may also be a plain ``.sql`` file, such as a copy that a test has edited."""
-    data = dump.read_bytes()
+    data = read_recorded(dump)
     if dump.name.endswith(SUFFIX):
         data = lzma.decompress(data)
     return data.decode("utf-8")

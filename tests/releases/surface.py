@@ -1,4 +1,8 @@
-"""Records the surface of a release, and finds what today's code has lost of it."""
+"""Records the surface of a release, and finds what today's code has lost of it.
+
+A release stores only how its surface differs from the release before: new and changed entries in ``surface.jsonl``,
+and the names of the entries that it no longer has in ``surface-removed.jsonl``.
+"""
 
 import importlib
 import inspect
@@ -13,26 +17,50 @@ from osprotocol import Context, CurrentStep
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.operations.context import EmbeddedContext
 from tests.releases import describe
-from tests.releases.catalog import RECORDED, environment_of
+from tests.releases.catalog import RECORDED, RELEASES, environment_of, read_recorded
 
 FRAMEWORK_MODULES = tuple(
     f"osprotocol.agents.{name}" for name in ("claude", "langchain", "langgraph", "openai", "pydantic_ai")
 )
+_CHANGED, _REMOVED = "surface.jsonl", "surface-removed.jsonl"
 _IMPLEMENTATIONS = {Context: EmbeddedContext, CurrentStep: RunningStep}
 _members_of = cache(describe.members_of)
 
 
 def record(checkout: Path, folder: Path) -> None:
-    """Write the surface of a checkout, one entry on each line."""
+    """Write the surface of a checkout into the folder of its release, one entry on each line."""
     command = [sys.executable, "-P", describe.__file__, checkout]
-    surface = json.loads(subprocess.check_output(command, env=environment_of(checkout)))
-    lines = [json.dumps([part, *entry]) for part, entries in surface.items() for entry in sorted(entries.items())]
-    (folder / "surface.jsonl").write_text("\n".join(lines) + "\n", encoding="utf-8")
+    write(json.loads(subprocess.check_output(command, env=environment_of(checkout))), folder)
+
+
+def write(entries_by_part: dict[str, dict], folder: Path) -> None:
+    """Write how a surface differs from that of the release before the one that `folder` is named after."""
+    earlier = RELEASES[: RELEASES.index(folder.name)] if folder.name in RELEASES else RELEASES
+    before = _entries_after(earlier)
+    after = {(part, name): entries[name] for part, entries in entries_by_part.items() for name in sorted(entries)}
+    changed = [[*key, details] for key, details in after.items() if key not in before or before[key] != details]
+    for name, rows in ((_CHANGED, changed), (_REMOVED, sorted(before.keys() - after.keys()))):
+        (folder / name).write_text("".join(f"{json.dumps(row)}\n" for row in rows), encoding="utf-8")
 
 
 def recorded(release, part):
-    lines = (RECORDED / release / "surface.jsonl").read_text(encoding="utf-8").splitlines()
-    return {name: details for kind, name, details in map(json.loads, lines) if kind == part}
+    """Return one part of a release's whole surface, as the details of each name, in the order of the names."""
+    entries = _entries_after(RELEASES[: RELEASES.index(release) + 1])
+    return {name: entries[kind, name] for kind, name in sorted(entries) if kind == part}
+
+
+def _entries_after(releases):
+    """Apply the differences of these releases in order, and return the details by part and name."""
+    entries = {}
+    for release in releases:
+        entries |= {(part, name): details for part, name, details in _rows(release, _CHANGED)}
+        for part, name in _rows(release, _REMOVED):
+            del entries[part, name]
+    return entries
+
+
+def _rows(release, file):
+    return map(json.loads, read_recorded(RECORDED / release / file).splitlines())
 
 
 def breaks(old, new):

@@ -1,6 +1,7 @@
 """What a release stored opens whole, and its runs finish as they do with that release."""
 
 import json
+import re
 from collections import Counter
 from decimal import Decimal
 
@@ -11,21 +12,26 @@ from osprotocol.errors import AlreadyRetriedError, CallError, InvalidNameError, 
 from tests.patience import PATIENCE_S
 from tests.releases import agent_runs, celery_runs, databases, dumps, migrations
 from tests.releases.catalog import RECORDED, RELEASES, ROOT
+from tests.releases.upgrades import UPGRADES, Upgrade
 from tests.services.opening import services_of
 
 
 def each_dump(store="*", started_by="*"):
-    return pytest.mark.parametrize(
-        "dump",
-        [
-            pytest.param(
-                dump,
-                id=f"{dumps.name_of(dump)} stored by {dump.parents[1].name}",
-                marks=pytest.mark.postgres if dump.name.startswith("postgres") else (),
-            )
-            for dump in databases.recorded(store, started_by)
-        ],
-    )
+    """Run a test on each recorded database, and on each upgrade that has no dump and is built from git."""
+    cases = [case_of(dump) for dump in databases.recorded(store, started_by)]
+    cases += [
+        case_of(upgrade.dump, upgrade)
+        for upgrade in UPGRADES
+        if store in ("*", upgrade.store) and started_by in ("*", upgrade.started_by) and not upgrade.dump.exists()
+    ]
+    return pytest.mark.parametrize(("dump", "url"), cases, indirect=["url"])
+
+
+def case_of(dump, upgrade=None):
+    marks = [pytest.mark.postgres] if dump.name.startswith("postgres") else []
+    if upgrade:
+        marks.append(pytest.mark.slow)
+    return pytest.param(dump, upgrade, id=f"{dumps.name_of(dump)} stored by {dump.parents[1].name}", marks=marks)
 
 
 OF_THE_FIRST = each_dump(started_by="376b92e")
@@ -47,6 +53,24 @@ def assert_finishes(url, dump):
 @each_dump()
 def test_stored_runs_finish_with_the_results_and_effects_of_their_release(url, dump):
     assert_finishes(url, dump)
+
+
+@pytest.mark.parametrize(
+    ("dump", "url"),
+    [case_of(upgrade.dump, upgrade) for upgrade in UPGRADES if upgrade[1:] == (RELEASES[0], RELEASES[-1])],
+    indirect=["url"],
+)
+def test_runs_finish_after_an_upgrade_that_is_built_from_git(url, dump):
+    assert_finishes(url, dump)
+
+
+@pytest.mark.slow
+def test_an_upgrade_that_is_built_from_git_equals_its_recording(tmp_path):
+    upgrade = Upgrade("sqlite", RELEASES[0], RELEASES[-1])
+    built = databases.dump_sqlite(upgrade.build(tmp_path / "runs.db", None))
+    # The upgrade releases the runs of the dead worker, with events whose instants and checksums depend on the time.
+    varying = re.compile(r"\b\d{16}\b|(?<=Z\"}',)\d+")
+    assert varying.sub("", built) == varying.sub("", dumps.read(upgrade.dump))
 
 
 @pytest.mark.postgres

@@ -168,6 +168,19 @@ def test_a_missing_or_stricter_entry_is_a_break(part, name, details):
     assert surface.breaks(old, new).keys() == {name}
 
 
+def test_a_release_records_only_how_its_surface_differs(tmp_path):
+    parts = {part: surface.recorded(RELEASES[-1], part) for part in ("python", "commands", "routes", "package")}
+    parts["package"]["extra new"] = {}
+    parts["routes"]["Waiting kind"] = {"types": ["integer"]}
+    del parts["package"]["extra server"]
+    surface.write(parts, tmp_path)
+    assert sorted((tmp_path / "surface.jsonl").read_text(encoding="utf-8").splitlines()) == [
+        '["package", "extra new", {}]',
+        '["routes", "Waiting kind", {"types": ["integer"]}]',
+    ]
+    assert (tmp_path / "surface-removed.jsonl").read_text(encoding="utf-8") == '["package", "extra server"]\n'
+
+
 def test_every_run_option_that_release_0_2_lacks_is_listed_as_newer():
     released = surface.recorded("762eaf45", "python")
     newer = [one.name for one in fields(RunOptions) if f"osprotocol.protocol.run:RunOptions.{one.name}" not in released]

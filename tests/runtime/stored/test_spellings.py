@@ -11,6 +11,7 @@ from osprotocol._runtime.stored.fingerprints import format_fingerprint, with_det
 from osprotocol._runtime.stored.markers import is_marker, parse_marker
 from tests.files import ROOT, own_files
 from tests.releases import dumps
+from tests.releases.catalog import require_recordings
 
 SRC = ROOT / "src" / "osprotocol"
 USERS = ("_runtime/", "_engine/runs/", "_engine/worker/", "agents/", "testing/", "server/auth/")
@@ -25,6 +26,7 @@ SPELLING = re.compile(
 @pytest.fixture(scope="module")
 def released_events():
     """The types, names and digests in the journals that the releases have written."""
+    require_recordings()
     found = set()
     for path in own_files(ROOT / "tests/releases/recorded", f"*/*/sqlite*{dumps.SUFFIX}"):
         with closing(sqlite3.connect(":memory:")) as database:
