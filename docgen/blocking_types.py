@@ -14,6 +14,7 @@ from osprotocol._blocking import mirrors
 from osprotocol._blocking.client import BlockingClient
 from osprotocol._blocking.handles import BlockingExecution, BlockingRequest, BlockingSchedule
 from osprotocol._blocking.mirror import members_of
+from osprotocol._client.execution_requests import ExecutionRequests
 from osprotocol._schedule import Schedule
 from osprotocol.client import Client
 from osprotocol.execution import Execution
@@ -22,7 +23,8 @@ from osprotocol.protocol.request import Request
 PATH = Path(mirrors.__file__).with_suffix(".pyi")
 _MIRRORS = (
     ("ClientMirror(Mirror)", Client, BlockingClient),
-    ("ExecutionMirror(Mirror, Generic[R_co])", Execution, BlockingExecution),
+    ("ExecutionRequestsMirror(Mirror)", ExecutionRequests, BlockingExecution),
+    ("ExecutionMirror(ExecutionRequestsMirror, Generic[R_co])", Execution, BlockingExecution),
     ("RequestMirror(Mirror)", Request, BlockingRequest),
     ("ScheduleMirror(Mirror)", Schedule, BlockingSchedule),
 )
@@ -34,7 +36,6 @@ from typing import Generic, ParamSpec, TypeVar, overload
 from collections.abc import Iterator
 from osprotocol._blocking.handles import BlockingExecution, BlockingListing, BlockingRequest, BlockingSchedule
 from osprotocol._blocking.mirror import Mirror
-from osprotocol.client import Labels, Statuses
 from osprotocol.protocol.request import Approval, Delegation, RequestKind, RequestStatus, Response
 {imports}
 
@@ -60,6 +61,7 @@ def stub() -> str:
         body = "\n".join(_members(definition, names)).replace("\n", "\n    ")
         classes.append(f"class {head}:\n    {body}{_OF_MODELS if source is Request else ''}")
     head = _HEAD.format(imports="\n".join(imports)).replace("from typing_extensions import TypeVar", "")
+    head = re.sub(r"\b(\w+) as \1\b", r"\1", head)  # ruff would keep an unused re-export
     text = "\n".join([head, *classes])
     for command in (("check", "--fix-only", "--select=I"), ("check", "--fix-only", "--select=I,F401"), ("format",)):
         ruff = [sys.executable, "-m", "ruff", *command, "--quiet", "--stdin-filename", str(PATH), "-"]

@@ -14,6 +14,8 @@ from pydantic import BaseModel
 
 import osprotocol
 from osprotocol import agents, testing
+from osprotocol._client.execution_requests import ExecutionRequests
+from osprotocol._definition.context_requests import ContextRequests
 from osprotocol._schedule import Schedule
 from osprotocol.protocol._options import Options
 from osprotocol.protocol._stream import StreamItem
@@ -69,6 +71,8 @@ SECTIONS: tuple[tuple[str, ModuleType, tuple[str, ...]], ...] = (
 )
 RETURNED = {"Client": Schedule, "Execution": StreamItem, "RunSnapshot": Retrying}
 """A class without a public name, shown after the class whose method returns it."""
+_BASE_AFTER = {"Context.continue_with": ContextRequests, "Execution.fork": ExecutionRequests}
+"""A private base class, whose members are shown after this member of its subclass."""
 _OBJECTS = {
     "Context": "ctx",
     "Saga": "saga",
@@ -156,6 +160,8 @@ def members_of(found: type) -> dict[str, Any]:
         is_ours = inspect.isfunction(function) and re.match(r"osprotocol\.(?!_compat)", function.__module__)
         if is_ours and not name.startswith("_") and f"{found.__name__}.{name}" not in _FOR_THE_ENGINE:
             members[name] = member
+        if base := _BASE_AFTER.get(f"{found.__name__}.{name}"):
+            members |= members_of(base)
     return members
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import sys
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta, tzinfo
 from functools import partial
@@ -16,6 +16,9 @@ from typing import Any, ParamSpec, Self, TypeVar, overload
 from osprotocol import _compat
 from osprotocol._client import current
 from osprotocol._client.bulk import Selector, reject_empty, steer
+from osprotocol._client.filters import Labels as Labels
+from osprotocol._client.filters import Statuses as Statuses
+from osprotocol._client.filters import filter_of as filter_of
 from osprotocol._client.many import as_given, in_key_order, store_runs
 from osprotocol._client.pagination import Listing
 from osprotocol._client.pauses import set_paused
@@ -39,7 +42,6 @@ from osprotocol.protocol._pruning import Removed
 from osprotocol.protocol.events import BulkResult, Event, Page, WorkerInfo, WorkflowInfo
 from osprotocol.protocol.failures import COLUMNS, Failures, Histogram
 from osprotocol.protocol.request import Request
-from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.schedule import Overlap
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.protocol.statistics import Statistics
@@ -48,9 +50,6 @@ from osprotocol.workflow import Workflow, find_workflow, known_workflows, served
 P = ParamSpec("P")
 R = TypeVar("R")
 T = TypeVar("T")
-
-Labels = Mapping[str, str] | str | Sequence[str]
-Statuses = RunStatus | str | Sequence[RunStatus | str]
 
 
 @_compat.with_members(_compat.OldClient)
@@ -526,67 +525,6 @@ def create_runs(workflow: OneArgument[T, Any], inputs: Iterable[T]) -> list[Run[
         except InvalidValueError as error:
             raise InvalidValueError(f"input {number} of start_many", error.problems) from None
     return in_key_order(runs, inputs)
-
-
-def filter_of(
-    status: Statuses | None = None,
-    workflow: str | Workflow[..., Any] | None = None,
-    label: Labels | None = None,
-    text: str | None = None,
-    started_after: datetime | None = None,
-    started_before: datetime | None = None,
-    parent: str | None = None,
-    ended_after: datetime | None = None,
-    ended_before: datetime | None = None,
-    failure: str | None = None,
-    continued: bool | None = None,
-    children: bool | None = None,
-    arguments: str | None = None,
-) -> Filter:
-    """The filter that the arguments of `Client.runs` make.
-
-    Raises:
-        InvalidOptionError: one makes no sense.
-    """
-    chosen: Sequence[RunStatus | str] = () if status is None else ((status,) if isinstance(status, str) else status)
-    try:
-        statuses = tuple(RunStatus(one) for one in chosen)
-    except ValueError as error:
-        names = ", ".join(one.value for one in RunStatus)
-        raise InvalidOptionError("status", f"{error}; use one of {names}") from None
-    if arguments is not None and (type(arguments) is not str or not arguments.strip()):
-        raise InvalidOptionError("arguments", f"must be a text to search for, not {arguments!r:.60}")
-    name = workflow.name if isinstance(workflow, Workflow) else workflow
-    return Filter(
-        status=statuses,
-        workflow=name,
-        labels=_labels(label),
-        text=text,
-        started_after=started_after,
-        started_before=started_before,
-        parent_id=parent and typed_id(parent),
-        continued=continued,
-        children=children,
-        ended_after=ended_after,
-        ended_before=ended_before,
-        failure=failure,
-        arguments=arguments,
-    )
-
-
-def _labels(label: Labels | None) -> Mapping[str, str]:
-    if label is None or isinstance(label, Mapping):
-        return label or {}
-    pairs = [one.partition("=") for one in ((label,) if isinstance(label, str) else label)]
-    found: dict[str, str] = {}
-    for name, sign, value in pairs:
-        if not sign or not name:
-            raise InvalidOptionError("label", f"{name!r} must have the form NAME=VALUE")
-        if found.setdefault(name, value) != value:
-            raise InvalidOptionError(
-                "label", f"{name!r} has two values, but a run has one; list, change or prune once for each"
-            )
-    return found
 
 
 _compat.forward_old_names(__name__)

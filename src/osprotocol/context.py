@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from datetime import datetime, timedelta
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Generic, Literal, NoReturn, ParamSpec, Protocol, TypeVar, overload
 
 from osprotocol._current_step import CurrentStep as CurrentStep
+from osprotocol._definition.context_requests import ContextRequests
 from osprotocol._saga import Saga
 from osprotocol.errors import NoClientError
-from osprotocol.protocol.approval import ApprovalConfig, ApprovalConfigDict
 from osprotocol.workflow import OwnCode, Workflow, running
 
 if TYPE_CHECKING:
@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from pydantic import TypeAdapter
 
     from osprotocol._run import Run
-    from osprotocol.protocol.request import Approval
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -70,7 +69,7 @@ class Call(ABC, Generic[T]):
 
 
 # Users subclass this and `CurrentStep` in their tests, so a method that a release lacked must not be abstract.
-class Context(ABC):
+class Context(ContextRequests):
     """The first argument of every workflow: it runs steps, waits, and asks people."""
 
     @property
@@ -297,146 +296,6 @@ class Context(ABC):
             InvalidValueError: the arguments do not fit the parameters of the workflow.
         """
         raise NotImplementedError
-
-    @overload
-    async def wait_for_approval(
-        self,
-        message: str,
-        *,
-        payload: Any = None,
-        edit: Mapping[str, Any] | None = None,
-        approvers: Sequence[str] | None = None,
-        required: int | None = None,
-        four_eyes: bool | None = None,
-        not_by: Sequence[str | None] | None = None,
-        remind: float | timedelta | None = None,
-        escalate: float | timedelta | None = None,
-        escalate_to: Sequence[str] | None = None,
-        timeout: float | timedelta | None = None,
-        config: ApprovalConfig | ApprovalConfigDict | None = None,
-    ) -> Approval: ...
-    @overload
-    async def wait_for_approval(
-        self,
-        message: str,
-        *,
-        payload: Any,
-        edit: type[T] | TypeAdapter[T],
-        approvers: Sequence[str] | None = None,
-        required: int | None = None,
-        four_eyes: bool | None = None,
-        not_by: Sequence[str | None] | None = None,
-        remind: float | timedelta | None = None,
-        escalate: float | timedelta | None = None,
-        escalate_to: Sequence[str] | None = None,
-        timeout: float | timedelta | None = None,
-        config: ApprovalConfig | ApprovalConfigDict | None = None,
-    ) -> Approval[T]: ...
-    @abstractmethod
-    async def wait_for_approval(
-        self,
-        message: str,
-        *,
-        payload: Any = None,
-        edit: Any = None,
-        approvers: Sequence[str] | None = None,
-        required: int | None = None,
-        four_eyes: bool | None = None,
-        not_by: Sequence[str | None] | None = None,
-        remind: float | timedelta | None = None,
-        escalate: float | timedelta | None = None,
-        escalate_to: Sequence[str] | None = None,
-        timeout: float | timedelta | None = None,
-        config: ApprovalConfig | ApprovalConfigDict | None = None,
-    ) -> Approval:
-        """Request an approval and wait for the decision. A waiting run needs no process.
-
-        A rejection or an expiry does not raise an exception: check `approval.approved`, or call `approval.require()`.
-        If the code drops a rejection, or only tests it as in ``if approval:``, the run asks for attention before its
-        next step, child run, start or chapter. It only warns if it drops an expiry, or if the function that tests the
-        approval reads ``.approved``, ``.outcome`` or ``.require`` further down. To ignore the verdict on purpose,
-        assign the result: ``_ = await ctx.wait_for_approval(...)``.
-
-        Args:
-            message: the question.
-            payload: data for the decision. Must be JSON, and can hold a `File` or a `Link` anywhere.
-            edit: type of the payload, or its JSON Schema. Approvers may then change the payload, and `approval.value`
-                is what they approved. Votes count for one version: after a change, everyone votes again.
-            approvers: names of the people who may vote, or of groups: ``@finance`` is the group ``finance``. Default:
-                everyone who may answer requests.
-            required: how many people must approve. Default: 1.
-            four_eyes: True excludes the people who started, retried or forked the run.
-            not_by: names of additional people who may not vote, for example ``[first.approved_by]``.
-            remind: seconds, or a timedelta, after which people who have not voted get another notification. This
-                repeats until the request closes. Default: never.
-            escalate: seconds, or a timedelta, after which the people in `escalate_to` may vote as well.
-            escalate_to: names of the people or groups to escalate to.
-            timeout: seconds, or a timedelta, until the request expires. Default: never.
-            config: all of these options and more, as an object or a dict. The other arguments override it.
-
-        Survives a crash: the request, its votes, deadline and decision.
-
-        Raises:
-            InvalidValueError: the payload cannot be converted to JSON, or does not fit `edit`.
-        """
-
-    @overload
-    async def wait_for_input(
-        self,
-        prompt: str,
-        *,
-        approvers: Sequence[str] = (),
-        four_eyes: bool | None = None,
-        not_by: Sequence[str | None] | None = None,
-        remind: float | timedelta | None = None,
-        escalate: float | timedelta | None = None,
-        escalate_to: Sequence[str] | None = None,
-        timeout: float | timedelta | None = None,
-    ) -> str: ...
-    @overload
-    async def wait_for_input(
-        self,
-        prompt: str,
-        type: type[T] | TypeAdapter[T],
-        *,
-        approvers: Sequence[str] = (),
-        four_eyes: bool | None = None,
-        not_by: Sequence[str | None] | None = None,
-        remind: float | timedelta | None = None,
-        escalate: float | timedelta | None = None,
-        escalate_to: Sequence[str] | None = None,
-        timeout: float | timedelta | None = None,
-    ) -> T: ...
-    @abstractmethod
-    async def wait_for_input(
-        self,
-        prompt: str,
-        type: Any = str,
-        *,
-        approvers: Sequence[str] = (),
-        four_eyes: bool | None = None,
-        not_by: Sequence[str | None] | None = None,
-        remind: float | timedelta | None = None,
-        escalate: float | timedelta | None = None,
-        escalate_to: Sequence[str] | None = None,
-        timeout: float | timedelta | None = None,
-    ) -> Any:
-        """Ask a person for a value and wait for it. A waiting run needs no process.
-
-        Args:
-            prompt: the question.
-            type: the type of the value: a class such as ``int`` or ``list[int]``, or a `TypeAdapter` for other types.
-            approvers: names of the people who may answer, or of groups. Default: everyone who may answer requests.
-            four_eyes: as in `wait_for_approval`.
-            not_by: as in `wait_for_approval`.
-            remind: as in `wait_for_approval`.
-            escalate: as in `wait_for_approval`.
-            escalate_to: as in `wait_for_approval`.
-            timeout: seconds, or a timedelta, until the request expires. Default: never.
-
-        Raises:
-            InputExpiredError: the request expired without an answer.
-        """
 
     async def first(self, *operations: Coroutine[Any, Any, Any]) -> tuple[int, Any]:
         """Wait for the first of several operations to finish. Returns its index and its result.

@@ -12,28 +12,19 @@ from collections.abc import (
     Coroutine,
     Generator,
     Iterator,
-    Mapping,
-    Sequence,
 )
 from contextlib import contextmanager
 from datetime import timedelta
-from typing import Any, Generic, Literal, TypeVar, cast, overload
+from typing import Any, Generic, Literal, TypeVar, cast
 
-from pydantic import TypeAdapter
-
-from osprotocol import _compat
 from osprotocol._client.attend import Attending
+from osprotocol._client.execution_requests import ExecutionRequests
 from osprotocol._client.gates import Gates
 from osprotocol._client.responder import Responder, call_of, check_text, execute, message_of
 from osprotocol._client.run_errors import error_of
 from osprotocol._client.verdict import Verdict
-from osprotocol._definition.options import approval_config
 from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.request_checks import (
-    approval_text,
-    check_prompt,
-)
 from osprotocol._values.json import decode
 from osprotocol._values.large import expand_placeholder, large_value_in
 from osprotocol._values.serialization.codec import Codec
@@ -46,15 +37,13 @@ from osprotocol.errors import (
 )
 from osprotocol.protocol._options import span_ms
 from osprotocol.protocol._stream import StreamItem
-from osprotocol.protocol.approval import ApprovalConfig, ApprovalConfigDict
 from osprotocol.protocol.events import Event, LogLine, Part, StepRecord
 from osprotocol.protocol.large import LargeValue
-from osprotocol.protocol.request import Approval, Request
+from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import FINAL_STATUSES, RunStatus
 from osprotocol.protocol.snapshot import ExecutionProgress, RunSnapshot, Waiting
 from osprotocol.workflow import OwnCode, Workflow, known_workflows, running
 
-T = TypeVar("T")
 R_co = TypeVar("R_co", covariant=True)
 
 _NOT_YET: Any = None
@@ -76,7 +65,7 @@ class _Result(Generic[R_co]):
         return self._execution._result()
 
 
-class Execution(Generic[R_co]):
+class Execution(ExecutionRequests, Generic[R_co]):
     """The handle to a started run: await its result, watch it, control it and answer its requests.
 
     `status`, `progress` and `waiting_on` are live in the process that executes the run. Elsewhere they are up to 50 ms
@@ -489,97 +478,6 @@ class Execution(Generic[R_co]):
 
     # ----------------------------------------------------------------- answering
 
-    async def approve(
-        self,
-        reason: str | None = None,
-        *,
-        value: Any = None,
-        request_id: str | None = None,
-        by: str | None = None,
-        seen: str | None = None,
-    ) -> Request:
-        """Approve a request of this run, and return the updated request. A graph's ``interrupt()`` returns True.
-
-        Args:
-            reason: recorded with the vote.
-            value: approve this instead of the payload. Possible if the approval was requested with ``edit=``. Earlier
-                votes no longer count.
-            request_id: the request. Default: the only open approval of the run, or else its only open interrupt.
-            by: who votes. Default: `Client.person`. Each person has one vote.
-            seen: `request.seen` of the request that the person saw. If the request has changed, the vote is rejected.
-                Required after an approver changed the payload, unless you pass the same `value`.
-
-        Survives a crash: the vote.
-
-        Raises:
-            RequestNotFoundError: the run has no such approval.
-            AmbiguousRequestError: the run has several open approvals; pass `request_id`.
-            RequestClosedError: the request is already closed.
-            StaleRequestError: the request has changed since the person saw it.
-            NotAnApproverError: the person may not vote on this request.
-            VoteConflictError: the person has already voted differently.
-            InvalidAnswerError: the value is not valid, or the payload cannot be changed.
-        """
-        return await self._responder.vote(True, reason, request_id, by, seen, value=value)
-
-    async def reject(
-        self,
-        reason: str | None = None,
-        *,
-        request_id: str | None = None,
-        by: str | None = None,
-        seen: str | None = None,
-    ) -> Request:
-        """Reject a request of this run. A graph's ``interrupt()`` returns False. See `approve`."""
-        return await self._responder.vote(False, reason, request_id, by, seen)
-
-    async def respond(
-        self, value: Any, *, request_id: str | None = None, by: str | None = None, seen: str | None = None
-    ) -> Request:
-        """Answer an input or attention request with a JSON value, or a value that pydantic can convert to JSON.
-
-        Args:
-            value: the answer.
-            request_id: the request. Default: the only open input or attention request of the run.
-            by: who answers. Default: `Client.person`.
-            seen: as in `approve`.
-
-        Survives a crash: the answer.
-
-        Raises:
-            InvalidAnswerError: the answer is not valid. The request stays open.
-            RequestNotFoundError: the run has no such request.
-            AmbiguousRequestError: the run has several such requests open; pass `request_id`.
-            RequestClosedError: the request is already closed.
-            StaleRequestError: the request has changed since the person saw it.
-            NotAnApproverError: the person may not answer this request.
-        """
-        return await self._responder.respond(value, request_id, by, seen)
-
-    async def delegate(
-        self, to: str, reason: str | None = None, *, request_id: str | None = None, by: str | None = None
-    ) -> Request:
-        """Let another person answer a request of this run on your behalf, and return the updated request.
-
-        You can still answer it yourself until that person does.
-
-        Args:
-            to: name of that person.
-            reason: recorded with the request.
-            request_id: the request. Default: the only open approval or input of the run.
-            by: who delegates. Default: `Client.person`.
-
-        Survives a crash: the delegation.
-
-        Raises:
-            NotAnApproverError: `by` has no answer of their own to delegate.
-            InvalidOptionError: `to` is not allowed to answer, or can already answer.
-            RequestNotFoundError: the run has no such request.
-            AmbiguousRequestError: the run has several open requests; pass `request_id`.
-            RequestClosedError: the request is already closed.
-        """
-        return await self._responder.delegate(to, reason, request_id, by)
-
     @property
     def _responder(self) -> Responder:
         return Responder(self._engine, self.id, self._on_update)
@@ -604,123 +502,6 @@ class Execution(Generic[R_co]):
         with self._listening() as updates:
             attending = Attending(self._engine, ask, updates, latest=lambda: self._update, on_answer=self._on_update)
             return await attending.until(self.wait)
-
-    # --------------------------------------------------------------------- gates
-
-    @overload
-    async def wait_for_approval(
-        self,
-        message: str = "Continue?",
-        *,
-        payload: Any = None,
-        edit: Mapping[str, Any] | None = None,
-        approvers: Sequence[str] | None = None,
-        required: int | None = None,
-        four_eyes: bool | None = None,
-        not_by: Sequence[str | None] | None = None,
-        remind: float | timedelta | None = None,
-        escalate: float | timedelta | None = None,
-        escalate_to: Sequence[str] | None = None,
-        timeout: float | timedelta | None = None,
-        config: ApprovalConfig | ApprovalConfigDict | None = None,
-        on_reject: Literal["cancel", "continue"] = "cancel",
-    ) -> Approval: ...
-    @overload
-    async def wait_for_approval(
-        self,
-        message: str = "Continue?",
-        *,
-        payload: Any,
-        edit: type[T] | TypeAdapter[T],
-        approvers: Sequence[str] | None = None,
-        required: int | None = None,
-        four_eyes: bool | None = None,
-        not_by: Sequence[str | None] | None = None,
-        remind: float | timedelta | None = None,
-        escalate: float | timedelta | None = None,
-        escalate_to: Sequence[str] | None = None,
-        timeout: float | timedelta | None = None,
-        config: ApprovalConfig | ApprovalConfigDict | None = None,
-        on_reject: Literal["cancel", "continue"] = "cancel",
-    ) -> Approval[T]: ...
-    @_compat.also_accepts(_compat.approval_gate)
-    async def wait_for_approval(
-        self,
-        message: str = "Continue?",
-        *,
-        payload: Any = None,
-        edit: Any = None,
-        approvers: Sequence[str] | None = None,
-        required: int | None = None,
-        four_eyes: bool | None = None,
-        not_by: Sequence[str | None] | None = None,
-        remind: float | timedelta | None = None,
-        escalate: float | timedelta | None = None,
-        escalate_to: Sequence[str] | None = None,
-        timeout: float | timedelta | None = None,
-        config: ApprovalConfig | ApprovalConfigDict | None = None,
-        on_reject: Literal["cancel", "continue"] = "cancel",
-    ) -> Approval:
-        """Add a gate to the run: it stops before its next step until people approve. Returns the decision.
-
-        Args:
-            message: the question.
-            payload: data for the decision. Must be JSON, and can hold a `File` or a `Link` anywhere.
-            edit: type of the payload, or its JSON Schema. Approvers may then change the payload, and `approval.value`
-                is what they approved.
-            approvers: names of the people who may vote, or of groups: ``@finance`` is the group ``finance``. Default:
-                everyone who may answer requests.
-            required: how many people must approve. Default: 1.
-            four_eyes: as in `Context.wait_for_approval`.
-            not_by: as in `Context.wait_for_approval`.
-            remind: as in `Context.wait_for_approval`.
-            escalate: as in `Context.wait_for_approval`.
-            escalate_to: as in `Context.wait_for_approval`.
-            timeout: seconds, or a timedelta, until the request expires. Default: never.
-            config: all of these options and more, as an object or a dict. The other arguments override it.
-            on_reject: ``cancel`` the run after a rejection or expiry, or ``continue``.
-
-        Survives a crash: the request, its votes and the decision.
-
-        Raises:
-            InvalidTransitionError: the run has ended.
-        """
-        check_prompt(message, "message of wait_for_approval")
-        shown = approval_text(payload, "payload of wait_for_approval", "shown" if edit is None else "editable")
-        decides = approval_config(
-            config,
-            "wait_for_approval",
-            approvers=approvers,
-            required=required,
-            four_eyes=four_eyes,
-            not_by=not_by,
-            remind=remind,
-            escalate=escalate,
-            escalate_to=escalate_to,
-            timeout=timeout,
-        )
-        return await self._gates.approval(message, decides, payload, shown, edit, on_reject)
-
-    @overload
-    async def wait_for_input(self, prompt: str, *, timeout: float | timedelta | None = None) -> str: ...
-    @overload
-    async def wait_for_input(
-        self, prompt: str, type: type[T] | TypeAdapter[T], *, timeout: float | timedelta | None = None
-    ) -> T: ...
-    @_compat.also_accepts(_compat.input_gate)
-    async def wait_for_input(self, prompt: str, type: Any = str, *, timeout: float | timedelta | None = None) -> Any:
-        """Add a gate to the run: it stops before its next step until a person answers. Returns the answer.
-
-        Args:
-            prompt: the question.
-            type: the type of the answer, as in `Context.wait_for_input`.
-            timeout: seconds, or a timedelta, until the request expires. Default: never.
-
-        Raises:
-            InputExpiredError: the request expired without an answer.
-            InvalidTransitionError: the run has ended.
-        """
-        return await self._gates.input(prompt, type, timeout)
 
     @property
     def _gates(self) -> Gates:

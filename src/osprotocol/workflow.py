@@ -28,7 +28,7 @@ from zlib import crc32
 
 from osprotocol import _compat
 from osprotocol._definition import transactions
-from osprotocol._definition.callables import StepMethod, is_async, is_in_class, is_unique, origin_of, why_not_importable
+from osprotocol._definition.callables import StepMethod, is_async, is_in_class
 from osprotocol._definition.code_version import editions_of, key_code_of
 from osprotocol._definition.direct_calls import DirectCall, options_in_force
 from osprotocol._definition.known_steps import add_step
@@ -41,9 +41,12 @@ from osprotocol._definition.options import (
     step_options,
     workflow_settings,
 )
-from osprotocol._definition.parameter_names import ParameterNames
 from osprotocol._definition.queues import queue_name
-from osprotocol._definition.signatures import own_codec, result_codec, step_result_codec, title_template
+from osprotocol._definition.signatures import result_codec, title_template
+from osprotocol._definition.steps import Step as Step
+from osprotocol._definition.steps import StepDefinition as StepDefinition
+from osprotocol._definition.steps import check_step, define_undecorated, define_undecorated_cached
+from osprotocol._definition.steps import define_step as define_step
 from osprotocol._foundation.ids import check_name
 from osprotocol._foundation.packages import note_application
 from osprotocol._values.inspection.annotations import Annotations, parameters_of
@@ -65,7 +68,6 @@ if TYPE_CHECKING:
 
     from osprotocol._definition.parameters import Parameters
     from osprotocol._run import Run
-    from osprotocol._text.titles import Title
     from osprotocol._values.serialization.codec import Codec
     from osprotocol.codec import StepCodec
     from osprotocol.context import Context, CurrentStep
@@ -77,83 +79,8 @@ if TYPE_CHECKING:
     from osprotocol.protocol.run import RunStatus
 
 P = ParamSpec("P")
-Q = ParamSpec("Q")
 R = TypeVar("R")
-R_co = TypeVar("R_co", covariant=True)
 _POSITIONAL = (inspect.Parameter.POSITIONAL_ONLY, inspect.Parameter.POSITIONAL_OR_KEYWORD)
-
-
-class Step(Protocol[P, R_co]):
-    """A function decorated with `@step`. You can still call it like any function, except directly in a workflow."""
-
-    __name__: str
-
-    def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R_co:
-        """Call the function."""
-
-    @overload
-    def __get__(self, instance: None, owner: Any = None, /) -> Step[P, R_co]: ...
-    @overload
-    def __get__(self: Step[Concatenate[Any, Q], R], instance: object, owner: Any = None, /) -> Step[Q, R]: ...
-
-    def with_options(
-        self,
-        *,
-        name: str | None = None,
-        title: str | None = None,
-        retry: Retry | RetryDict | int | None = None,
-        timeout: Timeout | TimeoutDict | timedelta | float | None = None,
-        idle_timeout: timedelta | float | None = None,
-        raises: tuple[type[Exception], ...] | None = None,
-        at_most_once: bool | None = None,
-        codec: StepCodec[Any] | None = None,
-        process: bool | None = None,
-        transaction: Callable[[], Any] | str | None = None,
-        ignore_changes: tuple[str, ...] | None = None,
-        limit: Limit | None = None,
-    ) -> Step[P, R_co]:
-        """Return a copy of the step with different options, as in `step`. Options that you omit do not change."""
-
-
-@dataclass(frozen=True)
-class StepDefinition:
-    """A step function, ready to be executed.
-
-    Attributes:
-        function: what is executed.
-        marked: what `@step` gave for it; None if there was no `@step`.
-        title: makes the titles of its calls; None without `@step(title=...)`.
-        around: for `testing.verify`: gets what executes the step in its process, and the arguments, and calls it.
-        is_task_kept: for the step of a task, whether that lacks ``keep=0``; None for other steps.
-    """
-
-    function: Callable[..., Any]
-    options: StepOptions
-    is_async: bool
-    result: Codec[Any]
-    marked: Callable[..., Any] | None = None
-    title: Title | None = None
-    around: Callable[..., Awaitable[tuple[bytes, Any]]] | None = None
-    is_task_kept: bool | None = None
-
-    @functools.cached_property
-    def origin(self) -> tuple[str, str] | None:
-        """Digests of the function's name and package; None if they do not tell it from others, as for a closure."""
-        if not is_unique(self.function):
-            return None
-        name, package = origin_of(self.function)
-        return f"{crc32(name.encode()):08x}", f"{crc32(package.encode()):08x}"
-
-    @functools.cached_property
-    def parameters(self) -> ParameterNames:
-        """The names of the function's parameters."""
-        return ParameterNames.of(parameters_of(self.function))
-
-    def of_method(self, method: MethodType) -> StepDefinition:
-        """The same for a call on one object. It is made for each call, so it does without `dataclasses.replace`."""
-        made = object.__new__(StepDefinition)
-        vars(made).update(vars(self), function=method, origin="", parameters=self.parameters.without_self)
-        return made
 
 
 @dataclass(frozen=True, slots=True)
@@ -247,14 +174,7 @@ def step(function: Any = None, /, **options: Any) -> Any:
 
 def mark_step(function: Callable[..., Any], options: StepOptions, is_task_kept: bool | None = None) -> Any:
     """Return the function as a step with these options."""
-    check_name(options.name, "step name")
-    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-        raise WorkflowDefinitionError(options.name, "a step cannot be a generator; return the result instead")
-    if options.at_most_once and options.retry is not None and options.retry.attempts:
-        raise InvalidOptionError("step.at_most_once", f"{options.name!r} cannot also have retries")
-    if options.process and (why := why_not_importable(function)) is not None:
-        problem = f"process=True needs a function that another process can import, but {why}"
-        raise WorkflowDefinitionError(f"step {options.name!r}", problem)
+    check_step(function, options)
     if options.transaction is not None:
         others = {"process": options.process, "at_most_once": options.at_most_once}
         transactions.declare(options.name, options.transaction, is_async=is_async(function), other_options=others)
@@ -308,15 +228,6 @@ def _plain(function: Callable[..., Any], options: StepOptions) -> Callable[..., 
     return call
 
 
-def define_step(function: Callable[..., Any], options: StepOptions, is_task_kept: bool | None = None) -> StepDefinition:
-    """The definition of a function as a step with these options."""
-    annotations, what = Annotations(function), f"result of step {options.name!r}"
-    codec = options.codec
-    result = step_result_codec(annotations, what, is_task_kept) if codec is None else own_codec(codec, what)
-    title = None if options.title is None else title_template("step.title", options.title, function, annotations)
-    return StepDefinition(function, options, is_async(function), result, title=title, is_task_kept=is_task_kept)
-
-
 def step_definition(function: Callable[..., Any]) -> StepDefinition:
     """What `ctx.step` needs to know of a function, decorated or not."""
     found: StepDefinition | None = getattr(function, "__osp_step__", None)
@@ -340,15 +251,7 @@ def step_definition(function: Callable[..., Any]) -> StepDefinition:
         return step_definition(function.__func__).of_method(function)
     # The cache would keep alive what a closure or a callable object holds.
     is_global = type(function) is FunctionType and "<locals>" not in function.__code__.co_qualname
-    return _of_global(function) if is_global else _undecorated(function)
-
-
-def _undecorated(function: Callable[..., Any]) -> StepDefinition:
-    name = getattr(function, "__name__", type(function).__name__)
-    return define_step(function, StepOptions(check_name(name, "step name")))
-
-
-_of_global = functools.lru_cache(maxsize=1_024)(_undecorated)
+    return define_undecorated_cached(function) if is_global else define_undecorated(function)
 
 
 @_compat.with_members(_compat.OldWorkflow)

@@ -59,9 +59,9 @@ def test_the_types_are_those_of_the_async_classes() -> None:
 
 @pytest.mark.parametrize(("source", "mirror"), [(Client, "BlockingClient"), (Execution, "BlockingExecution")])
 def test_every_member_has_a_mirror(source: type, mirror: str) -> None:
-    public = {name for name in vars(source) if not name.startswith("_")}
+    public = {name for name in dir(source) if not name.startswith("_")}
     assert public - set(dir(getattr(osprotocol, mirror))) <= {"open", "close", "list"}
-    assert public - members_of(source).keys() <= {"open", "close", "list"}
+    assert public - {name for base in source.__mro__ for name in members_of(base)} <= {"open", "close", "list"}
 
 
 def test_nothing_connects_before_the_first_call(path: Path) -> None:

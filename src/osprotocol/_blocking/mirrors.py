@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Generic, TypeVar
 
 from osprotocol._blocking.mirror import Mirror
+from osprotocol._client.execution_requests import ExecutionRequests
 from osprotocol._schedule import Schedule
 from osprotocol.client import Client
 from osprotocol.execution import Execution
@@ -17,7 +18,11 @@ class ClientMirror(Mirror, of=Client):
     """The members of `Client`."""
 
 
-class ExecutionMirror(Mirror, Generic[R_co], of=Execution):
+class ExecutionRequestsMirror(Mirror, of=ExecutionRequests):
+    """The members that `Execution` inherits."""
+
+
+class ExecutionMirror(ExecutionRequestsMirror, Generic[R_co], of=Execution):
     """The members of `Execution`."""
 
 

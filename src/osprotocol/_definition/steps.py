@@ -1,0 +1,154 @@
+"""What is known of a step function before it runs: its options, the codec of its result, and its parameters.
+
+`@step` in `workflow.py` builds a `StepDefinition` once, and keeps it in the attribute ``__osp_step__`` of the function
+that it returns. `Step` is the type of that function.
+"""
+
+from __future__ import annotations
+
+import functools
+import inspect
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from datetime import timedelta
+from types import MethodType
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    Concatenate,
+    ParamSpec,
+    Protocol,
+    TypeVar,
+    overload,
+)
+from zlib import crc32
+
+from osprotocol._definition.callables import is_async, is_unique, origin_of, why_not_importable
+from osprotocol._definition.options import (
+    StepOptions,
+)
+from osprotocol._definition.parameter_names import ParameterNames
+from osprotocol._definition.signatures import own_codec, step_result_codec, title_template
+from osprotocol._foundation.ids import check_name
+from osprotocol._values.inspection.annotations import Annotations, parameters_of
+from osprotocol.errors import (
+    InvalidOptionError,
+    WorkflowDefinitionError,
+)
+from osprotocol.protocol.retry import Retry, RetryDict
+from osprotocol.protocol.timeout import Timeout, TimeoutDict
+
+if TYPE_CHECKING:
+    from osprotocol._text.titles import Title
+    from osprotocol._values.serialization.codec import Codec
+    from osprotocol.codec import StepCodec
+    from osprotocol.protocol.limit import Limit
+
+P = ParamSpec("P")
+Q = ParamSpec("Q")
+R = TypeVar("R")
+R_co = TypeVar("R_co", covariant=True)
+
+
+class Step(Protocol[P, R_co]):
+    """A function decorated with `@step`. You can still call it like any function, except directly in a workflow."""
+
+    __name__: str
+
+    def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R_co:
+        """Call the function."""
+
+    @overload
+    def __get__(self, instance: None, owner: Any = None, /) -> Step[P, R_co]: ...
+    @overload
+    def __get__(self: Step[Concatenate[Any, Q], R], instance: object, owner: Any = None, /) -> Step[Q, R]: ...
+
+    def with_options(
+        self,
+        *,
+        name: str | None = None,
+        title: str | None = None,
+        retry: Retry | RetryDict | int | None = None,
+        timeout: Timeout | TimeoutDict | timedelta | float | None = None,
+        idle_timeout: timedelta | float | None = None,
+        raises: tuple[type[Exception], ...] | None = None,
+        at_most_once: bool | None = None,
+        codec: StepCodec[Any] | None = None,
+        process: bool | None = None,
+        transaction: Callable[[], Any] | str | None = None,
+        ignore_changes: tuple[str, ...] | None = None,
+        limit: Limit | None = None,
+    ) -> Step[P, R_co]:
+        """Return a copy of the step with different options, as in `step`. Options that you omit do not change."""
+
+
+@dataclass(frozen=True)
+class StepDefinition:
+    """A step function, ready to be executed.
+
+    Attributes:
+        function: what is executed.
+        marked: what `@step` gave for it; None if there was no `@step`.
+        title: makes the titles of its calls; None without `@step(title=...)`.
+        around: for `testing.verify`: gets what executes the step in its process, and the arguments, and calls it.
+        is_task_kept: for the step of a task, whether that lacks ``keep=0``; None for other steps.
+    """
+
+    function: Callable[..., Any]
+    options: StepOptions
+    is_async: bool
+    result: Codec[Any]
+    marked: Callable[..., Any] | None = None
+    title: Title | None = None
+    around: Callable[..., Awaitable[tuple[bytes, Any]]] | None = None
+    is_task_kept: bool | None = None
+
+    @functools.cached_property
+    def origin(self) -> tuple[str, str] | None:
+        """Digests of the function's name and package; None if they do not tell it from others, as for a closure."""
+        if not is_unique(self.function):
+            return None
+        name, package = origin_of(self.function)
+        return f"{crc32(name.encode()):08x}", f"{crc32(package.encode()):08x}"
+
+    @functools.cached_property
+    def parameters(self) -> ParameterNames:
+        """The names of the function's parameters."""
+        return ParameterNames.of(parameters_of(self.function))
+
+    def of_method(self, method: MethodType) -> StepDefinition:
+        """The same for a call on one object. It is made for each call, so it does without `dataclasses.replace`."""
+        made = object.__new__(StepDefinition)
+        vars(made).update(vars(self), function=method, origin="", parameters=self.parameters.without_self)
+        return made
+
+
+def check_step(function: Callable[..., Any], options: StepOptions) -> None:
+    """Reject a function that cannot be a step with these options."""
+    check_name(options.name, "step name")
+    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+        raise WorkflowDefinitionError(options.name, "a step cannot be a generator; return the result instead")
+    if options.at_most_once and options.retry is not None and options.retry.attempts:
+        raise InvalidOptionError("step.at_most_once", f"{options.name!r} cannot also have retries")
+    if options.process and (why := why_not_importable(function)) is not None:
+        problem = f"process=True needs a function that another process can import, but {why}"
+        raise WorkflowDefinitionError(f"step {options.name!r}", problem)
+
+
+def define_step(function: Callable[..., Any], options: StepOptions, is_task_kept: bool | None = None) -> StepDefinition:
+    """The definition of a function as a step with these options."""
+    annotations, what = Annotations(function), f"result of step {options.name!r}"
+    codec = options.codec
+    result = step_result_codec(annotations, what, is_task_kept) if codec is None else own_codec(codec, what)
+    title = None if options.title is None else title_template("step.title", options.title, function, annotations)
+    return StepDefinition(function, options, is_async(function), result, title=title, is_task_kept=is_task_kept)
+
+
+def define_undecorated(function: Callable[..., Any]) -> StepDefinition:
+    """Return the definition of a callable that `Context.step` was given without `@step`."""
+    name = getattr(function, "__name__", type(function).__name__)
+    return define_step(function, StepOptions(check_name(name, "step name")))
+
+
+define_undecorated_cached = functools.lru_cache(maxsize=1_024)(define_undecorated)
+"""As `define_undecorated`. Use it only for global functions, because the cache keeps its arguments alive."""
