@@ -1,4 +1,9 @@
-"""Tools for tests of workflows: virtual time, scripted people, a temporary database, and `verify`."""
+"""Tools for tests of workflows: virtual time, scripted people, a temporary database, and `verify`.
+
+There are three entry points. `connect` (`client.py`) returns an async test client. `blocking` (`blocking.py`) returns
+the blocking test client, which is also the pytest fixture ``osp``. `verify` (`verifier.py`) checks that a workflow
+survives replays and crashes.
+"""
 
 from typing import TYPE_CHECKING
 
@@ -9,7 +14,8 @@ from osprotocol.testing.people import Given, People, Person
 from osprotocol.testing.script import Message
 from osprotocol.testing.verifier import Verifier, verify
 
-if TYPE_CHECKING:  # at run time it is the module, which can be called
+# At run time `blocking` is the module, which `blocking.py` makes callable. Type checkers need the function.
+if TYPE_CHECKING:
     from osprotocol.testing.blocking import connect_blocking as blocking
 
 __all__ = [

@@ -1,6 +1,12 @@
-"""`Applications`: the clients that an application opens under the fixture get its database, clock and people.
+"""Redirects the clients that an application opens during a test to the database and clock of the fixture ``osp``.
 
-Each keeps an engine on its own event loop, with its own options, so steps can use what the application opened there.
+An application under test, such as a FastAPI app behind Starlette's `TestClient`, calls `osprotocol.connect` itself.
+Each such client gets a *guest*: an engine on the test's database and clock, but on the application's event loop and
+with the application's options, so that steps can use what the application has opened on that loop. A client that was
+connected before the test began is *adopted*: it gets a guest until the test ends.
+
+To *settle* is to wait until the runs rest, which means that each has ended or waits for a timer or a person.
+`blocking.py` creates `Applications`, and `_resting.py` has the clock that does the waiting.
 """
 
 from __future__ import annotations
@@ -35,20 +41,24 @@ from osprotocol.workflow import running
 T = TypeVar("T")
 
 _settled_for: ContextVar[object] = ContextVar("osprotocol_settled_for", default=None)
-"""The task that has waited for the runs to rest. `TestClient` has a new one for each request."""
+"""The asyncio task that has already settled. `TestClient` handles each request in a new task."""
 
 
 def _is_in_run() -> bool:
+    """Return whether the caller is workflow code, a step, or a callback of a run."""
     return running.get() is not None or callback_labels.get() is not None
 
 
 class Applications:
     """Connects the application's clients to one fixture.
 
+    While `hosting` is active, `osprotocol/connect.py` calls `takes` for each new client and, if that returns True,
+    `join` to open the client's engine.
+
     Args:
         client: the fixture's own client.
-        clock: its clock.
-        test_thread: the thread of the test.
+        clock: the fixture's clock.
+        test_thread: the id of the thread that runs the test.
     """
 
     def __init__(self, client: VirtualClient, clock: RestingClock, test_thread: int) -> None:
@@ -58,36 +68,51 @@ class Applications:
         self._is_adopting = self._is_closed = False
         self._opening_by_loop: dict[asyncio.AbstractEventLoop, asyncio.Task[Engine]] = {}
         self._keepers: list[asyncio.Task[None]] = []
+        """The tasks that keep the clients of `_open_for_loop` open. Cancelling a task closes its client."""
         clock.own.engine.callbacks.find_options = self._find_options
 
     @contextmanager
     def hosting(self) -> Iterator[None]:
-        """In the test's thread: take the clients that connect from now on, and those that already serve requests."""
+        """Redirect new clients and adopt the connected ones for a ``with`` block. Call this in the test's thread."""
         with ExitStack() as stack:
             _test_hosts.append(self)
             stack.callback(_test_hosts.remove, self)
             stack.callback(setattr, current, "engine_for_start", current.engine_for_start)
             current.engine_for_start = self._engine_for_start
-            for known in current.all_connected():
-                if can_adopt(known):
-                    stack.enter_context(self._adopted(known))
+            for connection in current.all_connected():
+                if can_adopt(connection):
+                    stack.enter_context(self._adopted(connection))
             yield
 
     def close(self) -> None:
-        """Let go of the clients that outlast the fixture."""
+        """Close the clients of `_open_for_loop`, and detach the guests that outlast the fixture from its loop."""
         self._is_closed = True
         for keeper in self._keepers:
             post(keeper.get_loop(), keeper.cancel)
 
     def takes(self, path: Path | None, *, is_default: bool) -> bool:
+        """Return whether a new client belongs to this test. A client in a forked process never does.
+
+        Args:
+            path: the file that the client's address names; None if it names no file. During the test, ``OSP_URL`` is
+                the path of the test's database.
+            is_default: whether the client connects to the default database.
+        """
         return os.getpid() == self._process and (path == self._client.path or (is_default and self._is_adopting))
 
     async def join(self, client: Client, settings: dict[str, Any]) -> Engine:
+        """Open a guest for a client on the calling loop, and return the guest's engine.
+
+        `settings` holds the arguments of `connect_hooked` that the client would have used.
+        """
         clock = self._clock
+        # "service" is the purpose of a client from `osprotocol.connect`. One that a step opens is not the
+        # application's.
         is_application = settings["purpose"] == "service" and not _is_in_run()
-        # A call of the fixture blocks the loop of an async test. Its runs must be parked by then, to move elsewhere.
+        # In an async test, this loop is in the test's thread, so each blocking call of the fixture stops the loop. The
+        # guest must park its waiting runs at once, so that the fixture's worker can continue them.
         may_block = is_application and threading.get_ident() == self._test_thread
-        inner = connect_hooked(
+        guest_client = connect_hooked(
             self._client.path,
             clock=GuestClock(clock),
             ids=Ids(next(self._seeds)),
@@ -95,10 +120,11 @@ class Applications:
             durability="off",
             **settings,
         )
-        engine: Any = await inner._open_engine()
-        client._target = inner._target
+        engine: Any = await guest_client._open_engine()
+        client._target = guest_client._target
         clock.pending_starts.serve(engine)
-        # Only the fixture's worker can lend Django's connections to steps.
+        # The guest takes over its queues from the fixture's worker, unless it executes only selected workflows or the
+        # test uses Django (`clock.turns` is set). Only the fixture's worker can lend Django's connections to steps.
         takes_over = is_application and settings["worker"] and not settings["selected"] and clock.turns is None
         guest = Member(engine, self._client.people, engine.worker.queues if takes_over else frozenset())
         waits = GuestWaits(engine, clock, self._test_thread)
@@ -111,6 +137,8 @@ class Applications:
         return engine  # type: ignore[no-any-return]
 
     async def _leave(self, guest: Member, waits: GuestWaits, close: Callable[[], Awaitable[None]]) -> None:
+        """Replace a guest's `close`: settle, call the original `close`, and return its queues to the fixture."""
+
         async def hand_back() -> None:
             self._clock.own.engine.catch_up()
             self._clock.share_work()
@@ -125,19 +153,30 @@ class Applications:
                 await self._on_fixture(hand_back)
 
     def _find_options(self, run_id: str) -> RunOptions | None:
+        """Return the options with which any engine of the test started a run; None if no engine has them.
+
+        Options can hold callbacks, which exist only in memory, and a run may execute in another engine than the one
+        that started it.
+        """
         members = (self._clock.own, *self._clock.guests)
         return next(filter(None, (member.engine.callbacks.options_by_run.get(run_id) for member in members)), None)
 
     # ------------------------------------------------- a request finds the runs at rest
 
     def _settle_calls(self, engine: Any, *, may_block: bool) -> None:
+        """Wrap an engine's methods so that they settle before they act, and with `may_block` also after a write.
+
+        A loop that may be blocked must finish its steps before the test's next call of the fixture stops it.
+        """
         if may_block:
             engine.start = partial(self._start_and_settle, engine.start, engine.get)
         for name in ("start", *WRITES, *READS):
             setattr(engine, name, partial(self._call, getattr(engine, name), may_block and name in WRITES))
 
     async def _call(self, method: Callable[..., Awaitable[T]], settles_after: bool, /, *args: Any, **kwargs: Any) -> T:
-        # Only once in a request: no run may overtake a route that starts it and then acts on it.
+        """Call an engine's method. Settle before the call if needed, and after it if `settles_after` is True."""
+        # A request settles only before its first call. Otherwise a run could end between a route's start of the run and
+        # the route's next action on it. Calls in the test's own thread always settle.
         task = asyncio.current_task()
         if _settled_for.get() is not task or threading.get_ident() == self._test_thread:
             _settled_for.set(task)
@@ -150,7 +189,11 @@ class Applications:
     async def _start_and_settle(
         self, start: Any, get: Any, workflow: Any, data: bytes, options: Any, listener: Listener | None = None
     ) -> Any:
-        """Start a run and wait until it rests. As ever, its handle learns of that only after the start has returned."""
+        """Replace `Engine.start`: start a run and settle. `start` and `get` are the engine's original methods.
+
+        The `listener` updates the run's handle. As outside a test, it is called only after the start has returned.
+        """
+        # A start with `connection=` has no run to read until its commit, so `_pending_starts.py` gets the listener.
         may_be_uncommitted = options is not None and options.connection is not None
         started = await start(workflow, data, options, listener if may_be_uncommitted else None)
         await self._settle()
@@ -159,6 +202,8 @@ class Applications:
         return started
 
     async def _settle(self) -> None:
+        """Show the open requests to newly added people, and wait briefly for the runs to rest."""
+
         async def settle() -> None:
             await self._client.people._show_open(self._client, self._clock)
             await self._clock.settle_briefly()
@@ -167,19 +212,24 @@ class Applications:
             await self._on_fixture(settle)
 
     async def _on_fixture(self, function: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        """Await `function()` on the fixture's loop, without the caller's context variables. Do nothing once closed."""
         if not self._is_closed:
             await asyncio.wrap_future(Context().run(asyncio.run_coroutine_threadsafe, function(), self._clock.own.loop))
 
     # ------------------------------------------------- an application without a lifespan
 
     async def _engine_for_start(self) -> Engine:
-        """Return an engine for the caller's loop, where `Workflow.start` would find the fixture's on another."""
+        """Return the engine for an async start that names no client, such as `Workflow.start`.
+
+        An application that never connects would find the fixture's engine, which is on another loop and cannot be
+        awaited. Such a caller gets a client that is connected on its own loop, or else a new one.
+        """
         engine, loop = current.current_engine(), asyncio.get_running_loop()
         member = next((member for member in (self._clock.own, *self._clock.guests) if member.engine is engine), None)
         if member is None or member.loop is loop:
             return engine
-        if here := [known for known in current.all_connected() if known.loop is loop]:
-            return here[-1].engine
+        if on_this_loop := [connection for connection in current.all_connected() if connection.loop is loop]:
+            return on_this_loop[-1].engine
         is_other_application = member is not self._clock.own and member.loop.is_running()
         if is_other_application or _is_in_run():
             return engine  # the start fails, as it would outside a test
@@ -188,6 +238,8 @@ class Applications:
         return await asyncio.shield(self._opening_by_loop[loop])
 
     async def _open_for_loop(self) -> Engine:
+        """Open a client without a worker, which stays open until this loop or the fixture ends. Return its engine."""
+
         async def keep() -> None:
             try:
                 await asyncio.Event().wait()  # until the loop ends, which cancels its tasks
@@ -202,18 +254,21 @@ class Applications:
     # ------------------------------------------------- an application that outlasts the test
 
     @contextmanager
-    def _adopted(self, known: current.Connected) -> Iterator[None]:
-        """Give a connected client another engine for the time of the test."""
-        client: Any = known.client
+    def _adopted(self, original: current.Connected) -> Iterator[None]:
+        """Replace the engine of an already connected client with a guest, for the duration of a ``with`` block."""
+        client: Any = original.client
 
         async def adopt() -> None:
+            # Opening the client again reaches `takes`, which accepts it because `_is_adopting` is set.
             await client._open_unlisted()
             current.enter(client, engine_of(client), client._target)
 
         async def restore() -> None:
-            engine, client._opened, client._target = engine_of(client), known.engine, known.target
+            engine, client._opened, client._target = engine_of(client), original.engine, original.target
+            # This removes the override `close_both`, which handles an application that closes its client during the
+            # test.
             del client.close
-            current.enter(client, known.engine, known.target)
+            current.enter(client, original.engine, original.target)
             await engine.close()
 
         async def close_both() -> None:
@@ -222,12 +277,12 @@ class Applications:
 
         self._is_adopting = True
         try:
-            call_on_loop(known, adopt)
+            call_on_loop(original, adopt)
         finally:
             self._is_adopting = False
         client.close = close_both
         try:
             yield
         finally:
-            if engine_of(client) is not known.engine:
-                call_on_loop(known, restore)
+            if engine_of(client) is not original.engine:
+                call_on_loop(original, restore)

@@ -1,4 +1,11 @@
-"""`CallerTransactions`: finds the transaction of a connection that a start gets as ``connection=``."""
+"""Finds the open transaction of the connection that an application passes to a start as ``connection=``.
+
+In a test, `_pending_starts.py` holds such a start until that transaction commits, so it must learn how the transaction
+ends. Where possible, the PostgreSQL server is queried through a second connection (`_postgres/caller/status.py`). For
+other databases, and for tests that run inside a transaction that never commits, SQLAlchemy's events
+(`_with_sqlalchemy.py`) or Django's ``atomic()`` blocks (`django/_test_transactions.py`) are observed instead. Those
+modules need optional packages, so they are imported on first use.
+"""
 
 from __future__ import annotations
 
@@ -15,16 +22,19 @@ if TYPE_CHECKING:
 
 
 class CallerTransaction(Protocol):
-    """What a caller's transaction does from one start on.
+    """The application's transaction, observed from the moment of one start.
 
     Attributes:
-        identity: equal for all starts in one transaction.
+        identity: a value that is equal for all starts in the same transaction.
     """
 
     identity: object
 
     def status(self) -> CommitStatus:
-        """Return the status now, in any thread. It is ``aborted`` also after a rollback to an earlier savepoint."""
+        """Return ``in progress``, ``committed`` or ``aborted``. This may be called from any thread.
+
+        A rollback to a savepoint from before the start also counts as ``aborted``.
+        """
 
 
 class CallerTransactions:
@@ -43,25 +53,26 @@ class CallerTransactions:
         """Return the current transaction of a connection that the calling task passes to a start.
 
         Raises:
-            InvalidOptionError: PostgreSQL's engine would reject the connection as well.
-            EngineError: its server cannot be asked about the transaction.
+            InvalidOptionError: the PostgreSQL engine would reject this connection as well.
+            EngineError: the connection's server cannot be queried about the transaction.
         """
-        found: CallerTransaction
+        transaction: CallerTransaction
         kind = usable_kind_of(connection)
         if kind == "async psycopg":
             from osprotocol._postgres.caller.status import parameters_of, read_transaction_ids
 
-            position = await read_transaction_ids(connection)
-            found = self._server(parameters_of(connection)).transaction_from_ids(position)
+            transaction_ids = await read_transaction_ids(connection)
+            transaction = self._server(parameters_of(connection)).transaction_from_ids(transaction_ids)
         elif kind == "async sqlalchemy":
+            # Calling an `async_scoped_session` returns its session. `run_sync` passes the underlying sync object.
             is_scoped_session = callable(connection)
-            found = await (connection() if is_scoped_session else connection).run_sync(self._of_sqlalchemy)
+            transaction = await (connection() if is_scoped_session else connection).run_sync(self._of_sqlalchemy)
         else:
-            found = await call_as_caller(partial(self.find_blocking, connection))
-        return found
+            transaction = await call_as_caller(partial(self.find_blocking, connection))
+        return transaction
 
     def find_blocking(self, connection: Any) -> CallerTransaction:
-        """As `find`, in the thread that owns a connection that is not async."""
+        """Return the current transaction of a sync connection. Call this in the thread that owns the connection."""
         kind = kind_of(connection)
         reject_async(kind)
         if kind == "sqlalchemy":
@@ -70,12 +81,14 @@ class CallerTransactions:
             return self._of_django(connection)
         return self._on_server(connection, connection)
 
-    def _of_sqlalchemy(self, given: Any) -> CallerTransaction:
+    def _of_sqlalchemy(self, session_or_connection: Any) -> CallerTransaction:
+        """Return the current transaction of a sync SQLAlchemy session or connection."""
         from osprotocol.testing._with_sqlalchemy import ObservedTransaction, connection_of, parameters_in_url
 
-        connection, session = connection_of(given)
-        if connection.dialect.name != "postgresql" or session is not None:
-            return ObservedTransaction(connection, session, self._cleanups)
+        connection, test_session = connection_of(session_or_connection)
+        # The commit of a `test_session` only releases a savepoint, so the server would never report a commit.
+        if connection.dialect.name != "postgresql" or test_session is not None:
+            return ObservedTransaction(connection, test_session, self._cleanups)
         driver_connection = connection.connection.driver_connection
         is_psycopg = hasattr(driver_connection, "info")
         return self._on_server(connection, driver_connection if is_psycopg else parameters_in_url(connection))
@@ -88,22 +101,27 @@ class CallerTransactions:
         connection.ensure_connection()
         return self._on_server(connection, connection.connection)
 
-    def _on_server(self, connection: Any, way_in: Any) -> CallerTransaction:
-        """Let PostgreSQL follow the transaction. `way_in` is the driver's connection, or the parameters of one."""
+    def _on_server(self, connection: Any, parameter_source: Any) -> CallerTransaction:
+        """Return the current transaction of `connection` as an object that queries PostgreSQL for its status.
+
+        The queries need a second connection. `parameter_source` is a dict of its parameters, or a psycopg connection
+        from which to copy them.
+        """
         require_extra("postgres", "a start in a transaction of PostgreSQL")
         from osprotocol._postgres.caller.status import parameters_of, read_transaction_ids
 
-        position = read_transaction_ids(connection)
-        return self._server(way_in if isinstance(way_in, dict) else parameters_of(way_in)).transaction_from_ids(
-            position
-        )
+        transaction_ids = read_transaction_ids(connection)
+        return self._server(
+            parameter_source if isinstance(parameter_source, dict) else parameters_of(parameter_source)
+        ).transaction_from_ids(transaction_ids)
 
     def _server(self, parameters: dict[str, Any]) -> CallerServer:
+        """Return the shared `CallerServer` for these connection parameters, and create it on first use."""
         from osprotocol._postgres.caller.status import CallerServer
 
-        name = repr(parameters)
+        cache_key = repr(parameters)
         with self._lock:
-            if name not in self._server_by_parameters:
-                server = self._server_by_parameters[name] = CallerServer(parameters)
+            if cache_key not in self._server_by_parameters:
+                server = self._server_by_parameters[cache_key] = CallerServer(parameters)
                 self._cleanups.callback(server.close)
-            return self._server_by_parameters[name]
+            return self._server_by_parameters[cache_key]

@@ -1,4 +1,10 @@
-"""Counts the checkpoints that the steps of a trial save, and cuts a step off after one of them."""
+"""Counts the checkpoints that steps save under `verify`, and simulates a crash right after a chosen one.
+
+A *trial* is one execution of the verified run (`trials.py`). The first trial counts the saves, and `Saves.cuts` chooses
+some of them as *cuts*. For each cut, `verification.py` runs a trial that crashes there, to check that the step
+continues correctly from its checkpoint. A step *saves* a checkpoint in memory, and the worker later *stores* it in the
+database.
+"""
 
 from __future__ import annotations
 
@@ -13,23 +19,30 @@ if TYPE_CHECKING:
 
 
 class Cut(NamedTuple):
-    """The save after which the process dies: that with this `number`, from 1, in all tries of the step at `spot`."""
+    """The save of a checkpoint after which the process crashes.
+
+    Attributes:
+        spot: the run and position of the step.
+        number: which save it is, counted from 1 across all tries of the step.
+    """
 
     spot: Spot
     number: int
 
 
 class Saves:
-    """The saves of one trial.
+    """The checkpoints that the steps of one trial save.
 
-    A worker stores checkpoints on a timer, in real time. Trials have to be repeatable, so they store one only when its
-    try ends, and at the cut. Any other crash loses the saves of the running try, as a real one does with a quick step.
+    A worker stores checkpoints on a timer, in real time. Trials must be repeatable, so they store a checkpoint only
+    when its try ends, and at the cut. Any other crash loses the saves of the running try, as a real crash does with a
+    quick step.
 
     Attributes:
-        cut: where the process is to die; None if not after a save.
-        cut_value: the JSON that was saved at the cut; None until then.
-        count_by_spot: how often each call has saved.
-        on_cut: called on the event loop, right after the checkpoint of the cut is queued for its commit.
+        cut: the save after which the process is to crash; None if this trial does not crash after a save.
+        cut_value: the JSON that was saved at the cut; None until the cut is reached.
+        count_by_spot: how many checkpoints each step call has saved.
+        on_cut: called on the event loop, right after the checkpoint of the cut is queued for its commit. `Trial` sets
+            it, to crash the process.
     """
 
     def __init__(self) -> None:
@@ -45,23 +58,25 @@ class Saves:
         return step_name in self._name_by_spot.values()
 
     def cuts(self) -> list[Cut]:
-        """Return the first, the middle and the last save of each step, in the call of it that saves most often."""
-        longest_by_name: dict[str, Spot] = {}
+        """Return the first, middle and last save of each step name, taken from the call that saved most often."""
+        busiest_spot_by_name: dict[str, Spot] = {}
         for spot in sorted(self.count_by_spot, key=lambda spot: (-self.count_by_spot[spot], spot)):
-            longest_by_name.setdefault(self._name_by_spot[spot], spot)
+            busiest_spot_by_name.setdefault(self._name_by_spot[spot], spot)
         cuts = []
-        for spot in longest_by_name.values():
+        for spot in busiest_spot_by_name.values():
             count = self.count_by_spot[spot]
             cuts += [Cut(spot, number) for number in sorted({1, (count + 1) // 2, count})]
         return cuts
 
     def watch(self, spot: Spot, step: RunningStep) -> None:
-        """Take over the saving and storing of a try that is about to call its function."""
+        """Replace the methods with which one try saves and stores checkpoints. Call this before its function runs."""
         keep, store = step.keep_checkpoint, step.store_checkpoint
         is_cut_off = False
         if self.cut is not None and self.cut.spot == spot and self.cut_value is None:
+            # A step with `process=True` saves in another process, which must stop by itself at the cut.
             step.exit_after_saves(self.cut.number - self.count_by_spot[spot])
 
+        # This runs in the step's thread. Like `keep_checkpoint`, it returns False if the try must not continue.
         def keep_and_count(json: str) -> bool:
             nonlocal is_cut_off
             with self._lock:

@@ -1,4 +1,9 @@
-"""Reaches the clients that connected before a test began, from the thread of that test."""
+"""Calls into the clients that connected before a test began, from the thread of that test.
+
+Such a client belongs to a pytest fixture of a wider scope, or to an application that outlasts the test, and has its own
+event loop. `_applications.py` *adopts* it, which means that it switches the client to the test's database. `_seeds.py`
+waits for its runs before it copies them.
+"""
 
 from __future__ import annotations
 
@@ -12,25 +17,30 @@ from osprotocol._client.current import Connected
 from osprotocol._foundation.clock import SystemClock
 
 
-def can_adopt(known: Connected) -> bool:
-    """Return whether a client is on the real default database, and `call_on_loop` can reach it."""
-    is_default = getattr(known.client, "_has_default_database", False)
-    has_real_time = isinstance(getattr(known.engine, "clock", None), SystemClock)
-    return is_default and has_real_time and (_runs_elsewhere(known) or _can_run_here(known))
+def can_adopt(connection: Connected) -> bool:
+    """Return whether a client uses the default database and real time, and `call_on_loop` can reach its loop."""
+    is_default = getattr(connection.client, "_has_default_database", False)
+    has_real_time = isinstance(getattr(connection.engine, "clock", None), SystemClock)
+    return is_default and has_real_time and (_runs_elsewhere(connection) or _can_run_here(connection))
 
 
-def call_on_loop(known: Connected, function: Callable[[], Coroutine[Any, Any, None]]) -> None:
-    """Await a function on a client's loop. That of an async pytest fixture runs only during fixtures and tests."""
-    if _can_run_here(known):
-        known.loop.run_until_complete(known.loop.create_task(function(), context=known.variables.copy()))
+def call_on_loop(connection: Connected, function: Callable[[], Coroutine[Any, Any, None]]) -> None:
+    """Await `function()` on a client's loop with the client's context variables, and block until it returns.
+
+    The loop of an async pytest fixture runs only during fixtures and tests. If it is stopped, it is run here.
+    """
+    if _can_run_here(connection):
+        connection.loop.run_until_complete(connection.loop.create_task(function(), context=connection.variables.copy()))
     else:
-        BlockingCall(known.loop, function, known.variables).wait()
+        BlockingCall(connection.loop, function, connection.variables).wait()
 
 
-def _runs_elsewhere(known: Connected) -> bool:
-    return known.thread != threading.get_ident() and known.loop.is_running()
+def _runs_elsewhere(connection: Connected) -> bool:
+    """Return whether the client's loop is running in another thread."""
+    return connection.thread != threading.get_ident() and connection.loop.is_running()
 
 
-def _can_run_here(known: Connected) -> bool:
-    is_thread_free = known.thread == threading.get_ident() and asyncio._get_running_loop() is None
-    return is_thread_free and not known.loop.is_closed()
+def _can_run_here(connection: Connected) -> bool:
+    """Return whether the client's loop belongs to this thread and can be run, because no loop is running here."""
+    is_thread_free = connection.thread == threading.get_ident() and asyncio._get_running_loop() is None
+    return is_thread_free and not connection.loop.is_closed()

@@ -1,4 +1,8 @@
-"""What the test tools share to step into an engine's calls, also from another thread."""
+"""The names of the `Engine` methods that the test tools wrap, and a way to call into another thread's loop.
+
+`_pending_starts.py` wraps these methods to store committed starts before each call, and `_applications.py` wraps them
+to wait for running steps. A new method of `Engine` that needs either belongs in `WRITES` or `READS`.
+"""
 
 from __future__ import annotations
 
@@ -11,9 +15,10 @@ from typing import Any
 WRITES = ("start_many", "take_over", "execute", "send", "call", "backfill", "trigger", "set_paused")
 """The methods of an engine that change runs, besides ``start``."""
 READS = ("get", "list_runs", "requests", "find_request", "state", "steps", "logs", "read_events", "statistics")
+"""The methods of an engine that only read runs."""
 
 
 def post(loop: asyncio.AbstractEventLoop, function: Callable[..., object], *args: Any) -> None:
-    """Call a function on a loop, unless that has closed."""
+    """Schedule `function(*args)` on a loop from any thread, in an empty context. Do nothing if the loop is closed."""
     with suppress(RuntimeError):
         loop.call_soon_threadsafe(function, *args, context=Context())

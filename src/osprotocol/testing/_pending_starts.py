@@ -1,7 +1,11 @@
-"""`PendingStarts`: holds the starts with ``connection=`` until their transactions commit.
+"""Holds the starts that pass ``connection=`` in a test until the application's transaction commits.
 
-PostgreSQL's engine writes such a run in the caller's transaction. A test's runs are in a SQLite file, so the start
-waits here instead. The engine applies keys and ``when_full`` to both in the same way, through three methods of a store.
+The PostgreSQL engine writes such a run in the caller's transaction. A test's runs are in a SQLite file, which that
+transaction cannot write, so the start waits in memory instead. The engine applies idempotency keys and ``when_full`` in
+the same way to both, through three methods of its store, which the SQLite store forwards to `_StoreOfEngine`.
+
+A held start is stored after its commit, either before the next call of an engine or by the background task `watch`. A
+start whose transaction is rolled back is never stored. `_caller_transactions.py` reports how each transaction ends.
 """
 
 from __future__ import annotations
@@ -37,20 +41,28 @@ _ACTIVE_RUNS = """
 SELECT key, id, workflow, placed_at IS NULL FROM runs WHERE line = ?1 AND ended_at IS NULL
 AND iif(placed_at IS NULL, wake_at IS NULL OR wake_at <= ?2, cancel = 'none') ORDER BY 4, created_at, key
 """
+"""Selects the runs that hold a slot in the limit queue ?1, and then those that are queued and due at the time ?2.
+
+The column ``line`` is the queue's name, and ``placed_at`` is when a run got its slot. The last result column says
+whether the run is still queued.
+"""
 _RECENT_STARTS = """
 SELECT (SELECT count(*) FROM runs WHERE line IN (?1, ?2) AND placed_at > ?3)
      + (SELECT count(*) FROM deleted_starts WHERE line = ?1 AND at > ?3)
 """
+"""Counts the runs, also deleted ones, that got a slot in the queue ?1 or its side queue ?2 after the time ?3."""
 _log = logging.getLogger("osprotocol")
 
 
 @dataclass(eq=False)
 class _PendingStart:
-    """A start in a caller's transaction.
+    """A start that waits for the commit of the caller's transaction.
 
     Attributes:
-        start: its key is negative. The run gets a real one when it is stored.
-        store: stores the run, if the command alone does not.
+        start: the command. Its `key` is a negative placeholder, and the run gets a real key when it is stored.
+        transaction: the application's transaction.
+        store: the function that stores the run in a transaction of the test's database; None if applying `start` is
+            enough.
     """
 
     start: Start
@@ -59,10 +71,17 @@ class _PendingStart:
 
 
 class PendingStarts:
-    """The uncommitted starts of all engines on one test's database. Whichever engine needs them first stores them.
+    """The held starts of all engines on one test's database. The first engine that needs a start stores it.
+
+    `VirtualClient` calls `serve` for its engine, runs `watch` as a task, and finally calls `close`. `_applications.py`
+    calls `serve` for the application's engines. Those run in other threads, so `_pending` is copied before each
+    iteration.
 
     Attributes:
-        may_store: returns whether runs may begin unasked, so many seconds after their commit.
+        may_store: returns whether `watch` may store committed starts, given the seconds that they have waited since
+            their commit. The blocking test client replaces it.
+        _followers_by_id: by run id, the functions that connect the run's handles to it once it is stored.
+        _error_by_id: by run id, why a start was dropped.
     """
 
     def __init__(self, clock: Clock) -> None:
@@ -77,7 +96,7 @@ class PendingStarts:
         self._wake_watcher: Callable[[], None] = lambda: None
 
     def serve(self, engine: Any) -> None:
-        """Let an engine accept ``connection=``, and see the committed starts in each of its calls."""
+        """Make an engine accept ``connection=``, and wrap its methods to store the committed starts first."""
         engine.store.pending_starts = _StoreOfEngine(self, engine)
         self._lock_by_engine[engine] = asyncio.Lock()
         engine.start = partial(self._start, engine, _method_of(engine, "start"), _method_of(engine, "get"))
@@ -86,7 +105,7 @@ class PendingStarts:
             setattr(engine, name, partial(self._call, engine, _method_of(engine, name)))
 
     def close(self) -> None:
-        """Forget the starts that are not stored."""
+        """Forget the starts that are not stored, and stop following their transactions."""
         self._pending.clear()
         self._transactions.close()
 
@@ -97,6 +116,7 @@ class PendingStarts:
         return await method(*args, **kwargs)
 
     async def _get(self, get: Callable[..., Awaitable[Update]], run_id: str, *args: Any, **kwargs: Any) -> Update:
+        """Wrap `Engine.get`: for a dropped start, raise the error that dropped it instead of `RunNotFoundError`."""
         try:
             return await get(run_id, *args, **kwargs)
         except RunNotFoundError:
@@ -114,17 +134,23 @@ class PendingStarts:
         options: RunOptions | None,
         listener: Listener | None = None,
     ) -> Any:
+        """Wrap `Engine.start`. With ``connection=``, attach the handle's `listener` only once the run is stored.
+
+        `start` and `get` are the engine's original methods.
+        """
         if options is None or options.connection is None:
             return await start(workflow, data, options, listener)
         started = await start(workflow, data, options)
+        # The engine must not remember the placeholder key.
         engine._key_by_id.pop(started.run_id, None)
         if listener is not None:
             follow = partial(post, asyncio.get_running_loop(), _follow, engine, get, started.run_id, listener)
             self._followers_by_id.setdefault(started.run_id, []).append(follow)
+            # The start may have returned an existing run, or the run may have been stored in the meantime.
             is_stored = all(pending.start.key != started.state.key for pending in self._pending.copy())
             if is_stored:
                 self._connect_handles(started.run_id)
-        await self.store_committed(engine)  # with autocommit, it is committed
+        await self.store_committed(engine)  # With autocommit, the start is already committed.
         return started
 
     # ------------------------------------------------------------------ before the commit
@@ -134,9 +160,14 @@ class PendingStarts:
         return await self._transactions.find(connection)
 
     def add(self, transaction: CallerTransaction, start: Start) -> tuple[RunState, bool]:
-        """Hold a start, and return its run with True; or return an uncommitted run that has its id, with False."""
+        """Hold a start, and return the state that its run will have and whether that run is new.
+
+        If an uncommitted start has the same id, and is in the same transaction or has another input, nothing is held.
+        The state of that earlier run is returned with False.
+        """
         for other in self.in_progress(lambda held: held.id == start.id):
-            # PostgreSQL would wait for another transaction. Here both are held, and the first to commit starts the run.
+            # For the same start in another transaction, PostgreSQL would wait for that transaction. Here both starts
+            # are held, and the first to commit creates the run. `decide` only computes a state, and stores nothing.
             if other.transaction.identity == transaction.identity or other.start.input_digest != start.input_digest:
                 return decide(None, other.start, self._clock.now()).state, False
         start = start._replace(key=next(self._keys))
@@ -144,7 +175,10 @@ class PendingStarts:
         return decide(None, start, self._clock.now()).state, True
 
     def add_blocking(self, connection: object, start: Start, store: Callable[[Transaction], None]) -> str:
-        """Hold a start of a plain callback, which cannot wait for the engine. Return the id of its run."""
+        """Hold the start of a sync callback, which cannot wait for the engine, and return the id of its run.
+
+        `_blocking/starts.py` calls this. `store` is the function that stores the run after the commit.
+        """
         if start.idempotency_key is not None:
             start = start._replace(id=derived_id(start.workflow, start.idempotency_key))
         transaction = self._transactions.find_blocking(connection)
@@ -156,11 +190,12 @@ class PendingStarts:
         self._wake_watcher()
 
     def in_progress(self, is_wanted: Callable[[Start], bool]) -> list[_PendingStart]:
-        """Return those of some starts whose transactions have not ended, the oldest first."""
+        """Return the held starts that satisfy `is_wanted` and whose transactions are still open, oldest first."""
         wanted = [pending for pending in self._pending.copy() if is_wanted(pending.start)]
         return [pending for pending in wanted if self._status_of(pending) == "in progress"]
 
     def _status_of(self, pending: _PendingStart) -> str:
+        """Return the status of a start's transaction. If the query fails, drop the start and return ``aborted``."""
         try:
             return pending.transaction.status()
         except EngineError as error:
@@ -168,25 +203,27 @@ class PendingStarts:
             return "aborted"
 
     def _drop(self, pending: _PendingStart, error: OSProtocolError) -> None:
-        """Give up a start. Whoever asks for its run gets the error."""
+        """Give up a start. A later `get` of its run raises `error`."""
         _log.error("run %s of workflow %r was not started: %s", pending.start.id, pending.start.workflow, error)
         self._error_by_id[pending.start.id] = error
         self._remove(pending)
 
     def _remove(self, pending: _PendingStart) -> None:
-        with suppress(ValueError):  # another thread was quicker
+        with suppress(ValueError):  # Another thread has already removed it.
             self._pending.remove(pending)
 
     # ------------------------------------------------------------------ after the commit
 
     @property
     def is_idle(self) -> bool:
-        """Whether `watch` has nothing to store. Until then, the clock neither jumps nor counts the runs as resting."""
+        """Whether `watch` has nothing to store. While False, the clock neither jumps nor counts runs as resting."""
         return not (self._pending and self.may_store(0.0) and self._committed())
 
     def _committed(self) -> list[_PendingStart]:
+        """Return the held starts whose transactions have committed, oldest first."""
         committed = []
-        open_transactions = set()  # their later starts cannot be committed either, which spares a query for each
+        # Later starts in an open transaction cannot be committed either, so this set saves a query for each of them.
+        open_transactions = set()
         for pending in self._pending.copy():
             if pending.transaction.identity in open_transactions:
                 continue
@@ -198,7 +235,7 @@ class PendingStarts:
         return committed
 
     async def watch(self, engine: Any) -> None:
-        """Store starts soon after their commits, until this is cancelled."""
+        """Poll the transactions, and store each start soon after its commit, until this task is cancelled."""
         has_starts = asyncio.Event()
         self._wake_watcher = partial(post, asyncio.get_running_loop(), has_starts.set)
         waited_s = 0.0
@@ -207,14 +244,15 @@ class PendingStarts:
                 await has_starts.wait()
             has_starts.clear()
             await asyncio.sleep(_POLL_S)
-            # Ask in any case: once a transaction has ended, its test may drop the database.
+            # Query the transactions even if nothing may be stored yet: once a transaction has ended, the test may drop
+            # its database.
             waited_s = waited_s + _POLL_S if self._committed() else 0.0
             if waited_s and self.may_store(waited_s):
                 await self.store_committed(engine)
                 waited_s = 0.0
 
     async def store_committed(self, engine: Any) -> None:
-        """On an engine's loop: store the runs whose transactions have committed."""
+        """Store the runs whose transactions have committed, and connect their handles. Call this on `engine`'s loop."""
         if not self._pending:
             return
         engine._check_open()
@@ -237,13 +275,19 @@ class PendingStarts:
 
 
 def _method_of(engine: Any, name: str) -> Callable[..., Awaitable[Any]]:
-    """Return the method that a new wrapper calls: an earlier wrapper, else whatever the class has at each call."""
+    """Return the engine's method for a new wrapper to call: an earlier wrapper, or else the method of its class.
+
+    The class's method is looked up at each call, so a later patch of the class takes effect.
+    """
     earlier: Callable[..., Awaitable[Any]] | None = vars(engine).get(name)
     return earlier or (lambda *args, **kwargs: getattr(type(engine), name)(engine, *args, **kwargs))
 
 
 class _StoreOfEngine:
-    """The methods that an engine's store leaves to the pending starts. `Store` describes them."""
+    """The value of a SQLite store's `pending_starts`, to which the store forwards work in a caller's transaction.
+
+    `Store` in `_store/interface.py` describes the methods.
+    """
 
     def __init__(self, starts: PendingStarts, engine: Any) -> None:
         self._starts, self._engine = starts, engine
@@ -260,25 +304,29 @@ class _StoreOfEngine:
             )
 
     async def join_within(self, connection: object, start: Start, quota: Quota) -> tuple[int, str] | None:
-        """Decide as the query ``joined`` does on PostgreSQL, which also sees the runs of the caller's transaction."""
+        """Return the key and id of the run that a start joins because `quota` is reached; None if it joins none.
+
+        This must decide as the query ``joined`` does on PostgreSQL, which also sees the uncommitted runs of the
+        caller's own transaction.
+        """
         identity, now = (await self._starts.find_transaction(connection)).identity, self._engine.clock.now()
         rows = self._engine.store.loop_reader.rows
         active = rows(_ACTIVE_RUNS, (start.line, now))
         for pending in self._starts.in_progress(lambda held: held.line == start.line and overflow.is_due(held, now)):
             if pending.transaction.identity == identity:
                 active.append((pending.start.key, pending.start.id, pending.start.workflow, True))
-        [(recent,)] = rows(
+        [(recent_starts,)] = rows(
             _RECENT_STARTS, (start.line, f"{start.line}{SIDE_QUEUE_SUFFIX}", now - quota.per_ms * US_PER_MS)
         )
-        queued = sum(is_queued for *_, is_queued in active)
+        queued_count = sum(is_queued for *_, is_queued in active)
         is_full = quota.runs is not None and len(active) >= quota.runs
-        is_rate_exhausted = quota.starts is not None and queued + recent >= quota.starts
-        own = [(key, run_id) for key, run_id, workflow, _ in active if workflow == start.workflow]
-        return own[0] if own and (is_full or is_rate_exhausted) else None
+        is_rate_exhausted = quota.starts is not None and queued_count + recent_starts >= quota.starts
+        same_workflow = [(key, run_id) for key, run_id, workflow, _ in active if workflow == start.workflow]
+        return same_workflow[0] if same_workflow and (is_full or is_rate_exhausted) else None
 
 
 def _store(committed: list[_PendingStart], transaction: Transaction) -> list[_PendingStart]:
-    """Store the runs that do not exist yet. Return the starts whose key belongs to a run with another input."""
+    """Store the runs that do not exist yet. Return the starts whose id belongs to a run with another input."""
     conflicts = []
     digest_by_id: dict[str, str] = {}
     for pending in committed:
@@ -291,6 +339,7 @@ def _store(committed: list[_PendingStart], transaction: Transaction) -> list[_Pe
             continue
         digest_by_id[start.id] = start.input_digest
         if pending.store is None:
+            # None says that the run has no state yet, and the key 0 lets the store assign a real key.
             transaction.apply(None, start._replace(key=0))
         else:
             pending.store(transaction)
@@ -298,10 +347,10 @@ def _store(committed: list[_PendingStart], transaction: Transaction) -> list[_Pe
 
 
 def _follow(engine: Any, get: Callable[..., Awaitable[Update]], run_id: str, listener: Listener) -> None:
-    """Connect a handle to its run, which is stored now."""
+    """Subscribe a handle's `listener` to a run that has just been stored, and send it the run's state."""
 
     async def follow() -> None:
-        with suppress(OSProtocolError):  # it was deleted, or the client has closed
+        with suppress(OSProtocolError):  # The run was deleted, or the client has closed.
             listener(await get(run_id, listener))
 
     if not engine._closed:

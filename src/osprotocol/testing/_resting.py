@@ -1,4 +1,13 @@
-"""`RestingClock`: the fixture's clock. It waits for running steps, also in the engines of other event loops."""
+"""The clock of the blocking test client, which can wait until the runs of all the test's engines are at rest.
+
+Runs *rest* when no engine has anything to commit and no step is executing, so that only a timer or a person can move
+them. `VirtualClock.settle` does not wait for running steps, but `RestingClock.settle` does, so a test never races with
+a step.
+
+A test has the fixture's own engine, and one *guest* engine for each client that the application under test opens on its
+own event loop (`_applications.py`). Each engine is a `Member`, which the clock polls. Guests execute the runs of their
+queues whenever their loops can run, and the fixture's worker executes the rest. `blocking.py` creates the clock.
+"""
 
 from __future__ import annotations
 
@@ -20,18 +29,29 @@ from osprotocol.testing.turns import Turns
 from osprotocol.workflow import find_workflow, known_workflows
 
 _REPLY_S = 0.05
-"""A loop that takes longer to reply counts as executing a step."""
+"""How long a poll waits for an engine's loop. A loop that takes longer counts as executing a step."""
 _BRIEF_S, _BRIEF_POLLS = 0.25, 10
-"""A brief wait for running steps lasts this long, and for so many polls: on a busy machine, no step is quick."""
+"""`settle_briefly` waits for running steps for at least this many seconds and polls. Seconds alone would be too few on
+a busy machine."""
 _BUSY_ENGINE_S = 5.0
-"""It lasts this long if the engines keep committing."""
+"""How long `settle_briefly` waits if the engines keep committing."""
 _APPLICATION_STEP_S = 2.0
+"""How long a call of the test waits for the steps that the application began before the call."""
 application_task: ContextVar[object] = ContextVar("osprotocol_application_task", default=None)
-"""The task on the fixture's loop that makes a blocking call of the application. Other tasks may inherit the value."""
+"""The task on the fixture's loop that executes a blocking call of the application. `blocking.py` sets it.
+
+Tasks that it starts inherit the value, so compare the value with the current task.
+"""
 
 
 class Activity(NamedTuple):
-    """What one poll found in an engine. See `Watched`."""
+    """What one poll found in an engine.
+
+    Attributes:
+        is_idle: nothing waits to be committed or read, though steps may be executing.
+        is_quiet: the engine is idle, and no step or callback is executing.
+        moves: a counter that grows when the engine does something.
+    """
 
     is_idle: bool
     is_quiet: bool
@@ -39,10 +59,10 @@ class Activity(NamedTuple):
 
 
 class Member:
-    """An engine on the test's database. Create it on the engine's loop.
+    """An engine on the test's database, which the clock can poll. Create it on the engine's loop.
 
     Attributes:
-        queues: those that it executes in place of the fixture's worker.
+        queues: the queues whose runs this engine executes in place of the fixture's worker.
     """
 
     def __init__(self, engine: Any, people: People, queues: frozenset[str] = frozenset()) -> None:
@@ -50,10 +70,12 @@ class Member:
         self.loop, self.thread = asyncio.get_running_loop(), threading.get_ident()
         self._activity = _Activity(engine, people)
         self._workflows = len(known_workflows())
+        """How many workflows were defined at the last poll. A change makes the worker publish its workflows again."""
         self._reply: asyncio.Future[Activity] | None = None
 
     async def poll(self) -> Activity:
-        """From the fixture's loop: let the engine see what the others have committed, and return what it does then."""
+        """Make the engine read the other engines' commits, and return its activity. Call this on the fixture's loop."""
+        # If the previous poll is still unanswered, wait for that reply instead of sending another poll.
         if self._reply is None or self._reply.done():
             reply: Future[Activity] = Future()
             self._reply = asyncio.wrap_future(reply)
@@ -62,20 +84,25 @@ class Member:
         return done.pop().result() if done else Activity(is_idle=True, is_quiet=False, moves=0)
 
     def _catch_up(self, reply: Future[Activity]) -> None:
+        """On the engine's loop, read the other engines' commits and schedule the reply to a poll."""
         self.loop.call_soon(self._report, reply, _CALM_ROUNDS)
         before, self._workflows = self._workflows, len(known_workflows())
         self.engine.catch_up(has_new_workflows=before != self._workflows)
 
     def _report(self, reply: Future[Activity], rounds: int) -> None:
+        """Reply to a poll after `rounds` more iterations of the loop, in which the engine can react to the commits."""
         activity = self._activity
         if rounds:
             self.loop.call_soon(self._report, reply, rounds - 1)
-        else:  # only commits are moves: an application may read all the time
+        else:  # Only commits count as moves, because an application may read all the time.
             reply.set_result(Activity(activity.is_idle, activity.is_quiet, self.engine.writer.round))
 
 
 class FixtureMember(Member):
-    """The fixture's own engine, whose worker can leave queues to the application's."""
+    """The fixture's own engine, whose worker can leave queues to the guests.
+
+    It wraps the two methods with which the worker claims runs (`_engine/worker/claimer.py`).
+    """
 
     def __init__(self, engine: Any, people: People) -> None:
         super().__init__(engine, people)
@@ -84,14 +111,16 @@ class FixtureMember(Member):
         claimer = engine.worker.claimer
         self._claim, claim_for_new_run = claimer.claim, claimer.claim_for_new_run
         claimer.claim = self._claim_unless_ceded
+        # While any queue is ceded, no run is claimed in the commit that starts it, so each passes the check of its
+        # queue.
         claimer.claim_for_new_run = lambda *args: None if self._ceded else claim_for_new_run(*args)
 
     def hold(self) -> None:
-        """Execute nothing until `release`, so that a test can mock the steps of the runs that it begins with."""
+        """Execute nothing until `release`, so that a test can first mock the steps of the runs in its database."""
         self._is_held, self.engine.worker.accepts_runs = True, False
 
     def release(self) -> None:
-        """Take up the runs, timers and schedules of the database, if they are held."""
+        """End a `hold`, if there is one, and take up the runs, timers and schedules of the database."""
         if self._is_held:
             worker = self.engine.worker
             self._is_held, worker.accepts_runs = False, True
@@ -99,18 +128,21 @@ class FixtureMember(Member):
             worker.on_joined()
 
     def cede(self, queues: frozenset[str]) -> None:
-        """Claim the runs of all queues but these."""
+        """Leave the runs of exactly these queues to the guests, and claim the runs of all other queues."""
         if queues == self._ceded:
             return
         self._ceded = queues
         worker = self.engine.worker
+        # Search the ready runs again, including those that were skipped under the previous set of queues.
         worker.skipped_event_by_run.clear()
         worker.claimer.on_joined()
         if queues:
+            # Release the waiting runs, so that a guest can claim them.
             for attempt in list(worker.attempts.values()):
                 attempt.eviction.park()
 
     def _claim_unless_ceded(self, transaction: Any, key: int) -> None:
+        """Claim a run, unless its queue is ceded. In that case the worker skips the run until its next event."""
         if self._ceded:
             run = transaction.state(key)
             if (run.queue or find_workflow(run.workflow).queue) in self._ceded:
@@ -122,14 +154,19 @@ class FixtureMember(Member):
 class RestingClock(VirtualClock):
     """A clock whose `settle` also waits for the running steps. Use it on the fixture's loop.
 
+    `_open` in `blocking.py` sets `turns`, `own` and `pending_starts` when it opens the client.
+
     Args:
         timeout_s: returns how long, in real time, runs may take to come to rest.
 
     Attributes:
+        turns: runs sync steps one at a time, so that they can share Django's connections; None without Django.
         own: the fixture's engine.
         guests: the engines of the application.
-        pending_starts: those of all these engines.
-        follows_real_time: a guest's timer also ends when its duration has passed in real time.
+        pending_starts: the starts of all these engines that wait for the commit of an application's transaction.
+        follows_real_time: whether a guest's timer also fires when its duration has passed in real time.
+        _has_slow_step: a step has outlasted `settle_earlier_work`, and the runs have not rested since.
+        _calling_threads: the threads that are blocked in a call of the fixture.
     """
 
     turns: Turns | None = None
@@ -146,7 +183,7 @@ class RestingClock(VirtualClock):
 
     @property
     def takes_real_dates(self) -> bool:
-        """Whether `frozen_time` shifts real dates: in the application's blocking calls, but not in the test's own."""
+        """Whether `frozen_time` converts real dates: only in the application's blocking calls, not in the test's."""
         task = application_task.get()
         return task is not None and task is asyncio.current_task()
 
@@ -161,10 +198,11 @@ class RestingClock(VirtualClock):
             self.share_work()
 
     def may_start_runs(self, test_thread: int, waited_s: float) -> bool:
-        """Return whether committed starts may begin: during a call of the test, or for an application's own client.
+        """Return whether starts whose transactions committed `waited_s` seconds ago may be stored, and so begin.
 
-        An application on the test's loop gets them late. A call of the fixture usually follows the commit, and would
-        block that loop in the middle of a step.
+        They may begin during a call of the fixture, or if there is a guest. A guest in the test's thread gets them only
+        after a delay, because a call of the fixture usually follows the commit and would block the guest's loop in the
+        middle of a step.
         """
         is_late = waited_s > _BRIEF_S
         return bool(self._calling_threads) or any(
@@ -172,13 +210,17 @@ class RestingClock(VirtualClock):
         )
 
     def share_work(self) -> list[Member]:
-        """Leave runs to the guests whose loops turn, and return those. Their steps may need that loop's resources."""
+        """Cede queues to the guests whose loops are running and not blocked, and return those guests.
+
+        Guests are preferred because steps may need resources that belong to the application's loop.
+        """
         running = [guest for guest in self.guests.copy() if guest.loop.is_running()]
         active = [guest for guest in running if guest.thread not in self._calling_threads]
         self.own.cede(frozenset(queue for guest in active for queue in guest.queues))
         return active
 
     async def settle(self) -> None:
+        """Wait until the runs rest, and raise `AssertionError` if that takes longer than the timeout."""
         stopwatch, timeout_s = debugger.Stopwatch(), self._timeout_s()
         if not await self._rest(lambda _: stopwatch.read() > timeout_s):
             raise AssertionError(
@@ -187,12 +229,19 @@ class RestingClock(VirtualClock):
             )
 
     async def settle_briefly(self) -> bool:
-        """Return whether runs come to rest soon. An application must be able to show or cancel a slow step."""
+        """Wait a short time for the runs to rest, and return whether they do.
+
+        The wait is short because an application must be able to show or cancel a slow step.
+        """
         stopwatch = debugger.Stopwatch()
         return await self._rest(lambda polls: stopwatch.read() > (_BRIEF_S if polls > _BRIEF_POLLS else _BUSY_ENGINE_S))
 
     async def settle_earlier_work(self) -> bool:
-        """Before a call of the test: return whether runs rest. What the application began may wait for the test."""
+        """Wait for the runs to rest before a call of the test, and return whether they do.
+
+        With guests, a running step is no error, because a step that the application began may be waiting for the test.
+        After one such timeout, later calls wait only briefly, until the runs have rested again.
+        """
         if not self.guests:
             await self.settle()
             return True
@@ -204,24 +253,30 @@ class RestingClock(VirtualClock):
         return is_resting
 
     async def _rest(self, gives_up: Callable[[int], bool]) -> bool:
-        """Wait until nothing moves. `gives_up` gets the number of polls that found only running steps."""
-        polls, before = 0, None
+        """Poll until the runs rest and return True, or return False once `gives_up` returns True.
+
+        `gives_up` receives the number of polls so far in which running steps were the only activity.
+        """
+        polls, previous_activities = 0, None
         with self.hold():
             while True:
-                found = await self._poll()
-                is_quiet = all(activity.is_quiet for activity in found) and (self.turns is None or self.turns.is_idle)
+                activities = await self._poll()
+                is_quiet = all(activity.is_quiet for activity in activities) and (
+                    self.turns is None or self.turns.is_idle
+                )
                 # Engines are polled in turn, so only a second round shows that none has woken another.
-                if is_quiet and (not self.guests or found == before):
+                if is_quiet and (not self.guests or activities == previous_activities):
                     self._has_slow_step = False
                     return True
-                before = found
+                previous_activities = activities
                 if not is_quiet:
-                    polls += all(activity.is_idle for activity in found) and not debugger.is_stopped()
+                    polls += all(activity.is_idle for activity in activities) and not debugger.is_stopped()
                     await asyncio.sleep(_LOOK_S)
                 if gives_up(polls):
                     return False
 
     async def _poll(self) -> list[Activity]:
+        """Let all engines take up the work that is available, and return the activity of each."""
         self.share_work()
         self.own.release()
         await self.pending_starts.store_committed(self.own.engine)
@@ -231,12 +286,12 @@ class RestingClock(VirtualClock):
         return [Activity(self._is_idle, self._is_quiet, self._moves)]
 
     def reach(self, instant: int) -> None:
-        """Move the time forward to an instant, without waiting for what becomes due."""
+        """Fire all timers up to `instant`, moving the time to each, without waiting for the work that they cause."""
         while self._due(instant):
             self._fire_next()
 
     async def skip(self, is_wanted: Callable[[], bool]) -> None:
-        """Jump to the next timer, if everything rests and somebody still waits then."""
+        """Jump to the next timer, if the runs rest and `is_wanted()` is still true after waiting for that."""
         is_resting = not self.guests or await self.settle_briefly()
         if is_resting and is_wanted() and self._next_at is not None:
             self._fire_next()

@@ -1,4 +1,12 @@
-"""Copies the rows of some runs and schedules from a real database into that of a test."""
+"""Copies the rows of some runs and schedules from a real database into that of a test.
+
+`_seeds.py` calls `read_rows` at the end of the set-up of a wider-scoped pytest fixture, and `write_rows` for each test
+that uses the fixture. A *copy* is the result of one `read_rows`, and a test gets one copy for each such fixture. The
+source is SQLite or PostgreSQL, and the destination is always SQLite.
+
+A *family* is a run that a fixture created, with its children, the runs that it started, and their retries and forks. In
+the tables, ``run`` is a run's key, and ``line`` is the name of a limit's queue.
+"""
 
 from __future__ import annotations
 
@@ -17,9 +25,9 @@ from osprotocol._values.json import decode
 
 Row = dict[str, Any]
 Rows = dict[str, list[Row]]
-"""By table."""
+"""Rows by the name of their table."""
 Select = Callable[[str, str], list[Row]]
-"""Returns the rows of a table that meet a condition."""
+"""A function that takes the name of a table and an SQL condition, and returns the matching rows."""
 
 _KEY_BY_TABLE = {
     "runs": ("key",),
@@ -39,12 +47,16 @@ _KEY_BY_TABLE = {
     "step_waits": ("run", "position"),
     "deleted_starts": ("line", "at"),
 }
-"""The tables that are copied, in the order of writing. Triggers fill the labels, the inboxes and the counts."""
+"""The tables that are copied, in the order of writing, each with the columns that identify a row.
+
+Labels, inboxes and counts are not copied, because triggers fill them.
+"""
 _TABLES_OF_A_RUN = (
     "journal", "requests", "logs", "kept_parts", "checkpoints", "hooks", "joined_keys", "taken", "step_waits",
 )  # fmt: skip
+"""The tables whose rows belong to the run in their column ``run``."""
 _CLOCK_SLACK_US = 60 * US_PER_S
-"""A client corrects its clock by that of PostgreSQL, also backward."""
+"""How much earlier than expected a row may be dated, because a client corrects its clock by PostgreSQL's."""
 _ADD_STOPPED_WORKER = """
 INSERT INTO workers (id, name, status, started_at, seen_at, workflows)
 VALUES ('set-up', 'set-up', 'stopped', 0, 0, '[]')
@@ -53,7 +65,13 @@ VALUES ('set-up', 'set-up', 'stopped', 0, 0, '[]')
 
 @dataclass
 class Created:
-    """What this process has asked one database to create, and when it first asked."""
+    """What this process has asked one database to create, each with the time of the first request.
+
+    Attributes:
+        at_by_run: the runs without an idempotency key, by id.
+        at_by_keyed_run: the runs with an idempotency key, by id.
+        at_by_schedule: the schedules, by name.
+    """
 
     at_by_run: dict[str, int] = field(default_factory=dict)
     at_by_keyed_run: dict[str, int] = field(default_factory=dict)
@@ -61,44 +79,58 @@ class Created:
 
     @property
     def first_at(self) -> int:
-        """When the first of them was asked for."""
+        """The time of the earliest request."""
         return min((*self.at_by_run.values(), *self.at_by_keyed_run.values(), *self.at_by_schedule.values()))
 
     def has_started(self, run: Row) -> bool:
-        """Return whether a run is one of them, or a run of one of the schedules. A key may have found an older run."""
+        """Return whether this process started a run, directly or through one of its schedules.
+
+        A run that is older than the request does not count: an idempotency key or a schedule's name may have existed
+        before.
+        """
         tick = tick_of(run["id"], run["labels"])
         asked_at = self.at_by_keyed_run.get(run["id"]) if tick is None else self.at_by_schedule.get(tick.schedule)
         return run["id"] in self.at_by_run or (asked_at is not None and asked_at <= run["created_at"])
 
 
 def read_rows(database: Any, created: Created, changed_since: int) -> Rows:
-    """Return what was created in a file, or in PostgreSQL at an `Address`, with all that belongs to it.
+    """Return the rows of the created runs and schedules, and of everything that belongs to them.
 
-    Of the runs, it has only the families that have changed since that instant. An earlier copy has the others.
+    Args:
+        database: the path of a SQLite file, or the `Address` of a PostgreSQL schema.
+        created: the runs and schedules to copy.
+        changed_since: only families that have changed since this instant are read. An earlier copy has the others.
     """
     with _snapshot_of_file(database) if isinstance(database, Path) else _snapshot_of_schema(database) as select:
         is_recent = f">= {created.first_at - _CLOCK_SLACK_US}"
         runs = _changed_families(select("runs", f"created_at {is_recent}"), created, changed_since)
-        keys = [run["key"] for run in runs]
-        rows = {"runs": runs} | {table: select(table, _among("run", keys)) for table in _TABLES_OF_A_RUN}
-        ids, taken = {run["id"] for run in runs}, {row["message"] for row in rows["taken"]}
-        messages = select("messages", f"at {is_recent} OR {_among('key', taken)}")
-        rows["messages"] = [row for row in messages if row["key"] in taken or decode(row["topic"])[1] in ids]
-        holders = [*keys, *(-row["key"] for row in rows["messages"])]
+        run_keys = [run["key"] for run in runs]
+        rows = {"runs": runs} | {table: select(table, _among("run", run_keys)) for table in _TABLES_OF_A_RUN}
+        run_ids, taken_message_keys = {run["id"] for run in runs}, {row["message"] for row in rows["taken"]}
+        messages = select("messages", f"at {is_recent} OR {_among('key', taken_message_keys)}")
+        # Keep the messages that these runs have taken or that are addressed to them. A topic is the JSON of [name,
+        # key].
+        rows["messages"] = [
+            row for row in messages if row["key"] in taken_message_keys or decode(row["topic"])[1] in run_ids
+        ]
+        # The holder of a large value is the key of a run, or the negated key of a message.
+        holders = [*run_keys, *(-row["key"] for row in rows["messages"])]
         rows["large_uses"] = select("large_uses", _among("holder", holders))
         rows["large_values"] = select("large_values", _among("digest", {row["digest"] for row in rows["large_uses"]}))
         rows["schedules"] = select("schedules", _among("name", created.at_by_schedule))
-        # Only the limits that these runs wait for. Others may have been paused or used up by runs that are left behind.
-        lines = {wait["line"] for wait in rows["step_waits"]}
-        rows |= {table: select(table, _among("line", lines)) for table in ("step_limits", "deleted_starts")}
+        # Copy only the limits that these runs wait for. Others may have been paused or used up by runs that are not
+        # copied.
+        limit_queues = {wait["line"] for wait in rows["step_waits"]}
+        rows |= {table: select(table, _among("line", limit_queues)) for table in ("step_limits", "deleted_starts")}
     for schedule in rows["schedules"]:
-        _forget_older_history(schedule, created.at_by_schedule[schedule["name"]], ids)
+        _forget_older_history(schedule, created.at_by_schedule[schedule["name"]], run_ids)
     return rows
 
 
 def _changed_families(runs: list[Row], created: Created, since: int) -> list[Row]:
-    """Return some created runs with their children, the runs that they started, and their retries and forks."""
+    """Return the runs of each family in which at least one run has changed since the instant `since`."""
     root_by_id = {run["id"]: run["id"] for run in runs if created.has_started(run)}
+    # Each iteration adds the runs that come from a run that is already in a family.
     while relatives := {
         run["id"]: root_by_id[source]
         for run in runs
@@ -112,11 +144,21 @@ def _changed_families(runs: list[Row], created: Created, since: int) -> list[Row
 
 
 def _sources_of(run: Row) -> tuple[str | None, ...]:
+    """Return the ids of a run's parent, of the run that started it, and of the run that it retries or forks.
+
+    Each is None if there is no such run.
+    """
     return run["parent_id"], run["started_in"], run["origin"] and decode(run["origin"])["runId"]
 
 
 def _forget_older_history(schedule: Row, set_at: int, run_ids: set[str]) -> None:
-    """Remove what a schedule has kept of an older one with its name."""
+    """Clear the counters, last run and pause that a schedule's row may have kept from an older one with its name.
+
+    Args:
+        schedule: the row, which is changed in place.
+        set_at: when the fixture set the schedule.
+        run_ids: the ids of the runs that are copied.
+    """
     schedule.update(skipped=0, skipped_for=None, skipped_in_a_row=0, missed=0, error=None)
     if schedule["run"] not in run_ids:
         schedule["run"] = None
@@ -125,12 +167,16 @@ def _forget_older_history(schedule: Row, set_at: int, run_ids: set[str]) -> None
 
 
 def _among(column: str, values: Iterable[int | str]) -> str:
-    """Return a condition for both databases. The texts have only digests and checked names, so no apostrophes."""
+    """Return the SQL condition ``column IN (...)``, which both databases accept and which is false without values.
+
+    `repr` is safe as quoting here, because the strings hold only digits and validated names, and so no apostrophes.
+    """
     return f"{column} IN ({', '.join(map(repr, values)) or 'NULL'})"
 
 
 @cache
 def _columns_by_table() -> dict[str, list[str]]:
+    """Return the column names of each table in the current SQLite schema."""
     import apsw
 
     with closing(apsw.Connection(":memory:")) as empty:
@@ -139,23 +185,28 @@ def _columns_by_table() -> dict[str, list[str]]:
 
 
 def _selecting(execute: Callable[[str], Iterable[Any]], prefix: str) -> Select:
+    """Return a `Select` that runs its queries with `execute`, and puts `prefix` before the names of tables."""
+
     def select(table: str, condition: str) -> list[Row]:
         columns = _columns_by_table()[table]
+        # On PostgreSQL, the column `deaths` has extra bits, which the expression `DEATHS` masks.
         selected = ", ".join(DEATHS if column == "deaths" else column for column in columns)
-        found = execute(f"SELECT {selected} FROM {prefix}{table} WHERE {condition}")  # noqa: S608 - see `_among`
-        return [dict(zip(columns, row, strict=True)) for row in found]
+        rows = execute(f"SELECT {selected} FROM {prefix}{table} WHERE {condition}")  # noqa: S608 - see `_among`
+        return [dict(zip(columns, row, strict=True)) for row in rows]
 
     return select
 
 
 @contextmanager
 def _snapshot_of_file(path: Path) -> Iterator[Select]:
+    """Yield a `Select` that reads a SQLite file in one transaction."""
     with translate_errors(path), closing(open_reader(path)) as file, file:
         yield _selecting(file.execute, "")
 
 
 @contextmanager
 def _snapshot_of_schema(address: Any) -> Iterator[Select]:
+    """Yield a `Select` that reads one snapshot of a PostgreSQL schema."""
     from osprotocol._postgres.connections import connection
     from osprotocol._postgres.queries import Queries
 
@@ -168,38 +219,54 @@ def _snapshot_of_schema(address: Any) -> Iterator[Select]:
 
 
 def _queues_of_steps(copies: list[Rows], limits: list[Row]) -> Rows:
-    """Return the queues under the limits of steps. They have no slots, since the steps that held those are gone."""
-    waits = _newest(copies, "step_waits", "run", among=("runs", "key"))
-    starts = _newest(copies, "deleted_starts", "line", among=("step_limits", "line"))
+    """Return the rows of the step limits and of their queues, merged from all copies.
+
+    No slot is taken in the result, because the steps that held slots are not running in the test.
+    """
+    waits = _newest(copies, "step_waits", "run", owned_by=("runs", "key"))
+    starts = _newest(copies, "deleted_starts", "line", owned_by=("step_limits", "line"))
     due_limits = []
     for limit in limits:
-        # Each copy was moved in time by itself, so the stored front of a queue may be behind one of its steps.
-        places = ((wait["turn"], wait["queued_at"]) for wait in waits if wait["line"] == limit["line"])
-        turn, queued_at = min(places, default=(limit["turn"], limit["queued_at"]))
-        due_limits.append(limit | {"turn": turn, "queued_at": queued_at, "due_at": 1})  # the first timer fills it
+        # A limit's row stores the front of its queue. Each copy was shifted in time separately, so another step may be
+        # first, and the front is computed again.
+        queue_positions = ((wait["turn"], wait["queued_at"]) for wait in waits if wait["line"] == limit["line"])
+        turn, queued_at = min(queue_positions, default=(limit["turn"], limit["queued_at"]))
+        # A `due_at` in the past makes the first timer admit the waiting steps.
+        due_limits.append(limit | {"turn": turn, "queued_at": queued_at, "due_at": 1})
     return {"step_limits": due_limits, "step_waits": waits, "deleted_starts": starts}
 
 
-def _newest(copies: list[Rows], table: str, column: str, among: tuple[str, str]) -> list[Row]:
-    """Return the rows of each owner from the last copy that has that owner `among` the rows of a table and column."""
-    owners, key = among
-    last_by_owner = {owner[key]: copy for copy in copies for owner in copy[owners]}
+def _newest(copies: list[Rows], table: str, column: str, owned_by: tuple[str, str]) -> list[Row]:
+    """Return a table's rows, taking all rows of each owner from the last copy that contains that owner.
+
+    So a row that was deleted before a later copy does not come back from an earlier copy.
+
+    Args:
+        copies: the copies, oldest first.
+        table: the table whose rows are returned.
+        column: the column of `table` that names the owner of a row.
+        owned_by: the owners' table and its identifying column, such as ``("runs", "key")``.
+    """
+    owner_table, owner_column = owned_by
+    last_by_owner = {owner[owner_column]: copy for copy in copies for owner in copy[owner_table]}
     return [row for copy in copies for row in copy[table] if last_by_owner.get(row[column]) is copy]
 
 
 def write_rows(path: Path, copies: list[Rows]) -> None:
-    """Write copies of one database into a file without runs. Where they overlap, the later copy counts."""
+    """Write copies of one database into a SQLite file that has no runs. Where copies overlap, the later one wins."""
     rows = {
         table: list({tuple(row[name] for name in key): row for copy in copies for row in copy[table]}.values())
         for table, key in _KEY_BY_TABLE.items()
     }
     rows |= _queues_of_steps(copies, rows["step_limits"])
-    rows["checkpoints"] = _newest(copies, "checkpoints", "run", among=("runs", "key"))  # a later copy may lack one
-    # A message names the newest event before it, which may be one of a run that is left behind.
+    # A checkpoint that a later copy lacks was deleted, and must not come back.
+    rows["checkpoints"] = _newest(copies, "checkpoints", "run", owned_by=("runs", "key"))
+    # A message names the newest event before it, which may belong to a run that is not copied.
     last_event = max((event["id"] for event in rows["journal"]), default=0)
     rows["messages"] = [row | {"event": min(row["event"], last_event)} for row in rows["messages"]]
     with translate_errors(path), closing(open_connection(path, "off")) as file, file:
-        if any(run["owner"] is not None for run in rows["runs"]):  # they are taken over, as after a crash
+        # Assign the claimed runs to a stopped worker, so that the test's worker recovers them as after a crash.
+        if any(run["owner"] is not None for run in rows["runs"]):
             file.execute(_ADD_STOPPED_WORKER)
             worker = file.last_insert_rowid()
             rows["runs"] = [run if run["owner"] is None else run | {"owner": worker} for run in rows["runs"]]

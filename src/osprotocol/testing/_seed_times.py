@@ -1,6 +1,8 @@
-"""Moves copied runs and schedules from the real time to the virtual one, so that their timers follow the test's clock.
+"""Shifts copied runs and schedules from real time to virtual time, so that their timers follow the test's clock.
 
-Values that a workflow has seen, such as that of ``ctx.now()``, stay as they are: its replay needs them.
+`_seeds.py` calls `move_to` on the rows that it has copied from a real database for a pytest fixture. Instants are
+microseconds since 1970, and occur both in columns and inside stored JSON. Values that a workflow has seen, such as that
+of ``ctx.now()``, are not changed, because a replay needs them.
 """
 
 from __future__ import annotations
@@ -22,11 +24,15 @@ _TABLES_WITH_INSTANTS = (
     "runs", "journal", "requests", "logs", "messages", "step_limits", "step_waits", "deleted_starts", "checkpoints",
 )  # fmt: skip
 _OTHER_INSTANTS = ("at", "active_since", "cancel_deadline", "since", "reserved_until", "paused_until")
-"""The columns with instants whose names do not end in ``_at``. A ``turn`` is only an order."""
+"""The columns with instants whose names do not end in ``_at``. The column ``turn`` only orders, so it is not
+shifted."""
 
 
 def move_to(now: int, rows: Rows) -> None:
-    """Change all times by the same duration, so that the newest event has happened at that instant."""
+    """Shift all times in `rows` in place by one duration, so that the newest event has happened at `now`.
+
+    Schedules are not shifted, but begin anew at `now`.
+    """
     by_us = now - max((event["at"] for event in rows["journal"]), default=now)
     for table in _TABLES_WITH_INSTANTS:
         for row in rows[table]:
@@ -49,10 +55,11 @@ def move_to(now: int, rows: Rows) -> None:
 def _shift_columns(row: Row, by_us: int) -> None:
     for name, instant in row.items():
         if instant and (name.endswith("_at") or name in _OTHER_INSTANTS):
-            row[name] = max(1, instant + by_us)  # 0 means "not"
+            row[name] = max(1, instant + by_us)  # 0 means "not set", so a shifted instant is at least 1.
 
 
 def _shift_in_run(run: Row, by_us: int) -> None:
+    """Shift the instants inside the JSON columns of a run's row."""
     if run["retrying"] is not None:
         _epoch, since, failed_at, until, *_ = decode(run["retrying"])
         run["retrying"] = _shifted_in(run["retrying"], [since, failed_at, until], by_us)
@@ -71,7 +78,7 @@ def _instants_in(event: Row) -> list[int]:
 
 
 def _with_shifted_pause(value: str, by_us: int) -> str:
-    """Move the end of the pause that a step was queued for, which the timeline shows."""
+    """Return a queued step's event value with the end of its pause shifted. That is an ISO date for the timeline."""
     until = decode(value).get("until")
     return (
         value if until is None else value.replace(until, to_iso(from_datetime(datetime.fromisoformat(until)) + by_us))
@@ -79,6 +86,9 @@ def _with_shifted_pause(value: str, by_us: int) -> str:
 
 
 def _shifted_in(text: str, instants: Iterable[int | None], by_us: int) -> str:
-    """Replace some numbers in stored JSON. Encoding it again could lose its type metadata."""
+    """Return stored JSON with each of `instants` shifted by `by_us`. None and 0 are skipped.
+
+    The digits are replaced in the text, because decoding and encoding it again could lose its type metadata.
+    """
     shifted = {str(instant): str(instant + by_us) for instant in instants if instant}
-    return re.sub(r"\d+", lambda found: shifted.get(found[0], found[0]), text)
+    return re.sub(r"\d+", lambda match: shifted.get(match[0], match[0]), text)

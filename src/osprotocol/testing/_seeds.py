@@ -1,7 +1,12 @@
-"""`Seeds`: the runs and schedules that pytest fixtures of a wider scope create, for the tests that use those fixtures.
+"""Copies the runs and schedules that wider-scoped pytest fixtures create into the tests that use those fixtures.
 
-Such a fixture works on the real default database, which may also hold the developer's runs and those of other tests. So
-its creations are noted during its set-up, and copied at the end of it. Each test then begins with that copy.
+A fixture with class, module or session scope works on the real default database, while each test with the fixture
+``osp`` gets a temporary one. The real database may also hold the developer's runs and those of other tests, so it
+cannot be copied whole. Instead, what the fixture creates is recorded during its set-up, and those rows are copied at
+the end of the set-up. That record and copy are the fixture's *seed*.
+
+The pytest plugin (`pytest_osprotocol`) calls `Seeds.recording` around each set-up, `Seeds.rows_for` before each test,
+and `Seeds.forget` at teardown. `blocking.py` passes the rows to `plant`.
 """
 
 from __future__ import annotations
@@ -27,17 +32,20 @@ from osprotocol.testing.clock import START
 from osprotocol.testing.people import People
 
 _STEP_S = 2.0
-"""How long the end of a set-up waits for running steps. Each test executes a slower step again."""
+"""How long the end of a set-up waits for running steps. A slower step is executed again in each test."""
 _POLL_S, _QUIET_POLLS = 0.005, 10
 _log = logging.getLogger("osprotocol")
 
 
 class _Creation(NamedTuple):
-    """A run or schedule that a client has asked for.
+    """A run or schedule that a client has asked to create.
 
     Attributes:
+        kind: ``run``, ``run with key`` (an idempotency key) or ``schedule``.
+        name: the id of the run, or the name of the schedule.
+        at: when the client asked, in real time.
         database: the path of a file, or an address of PostgreSQL.
-        client: the connected client through which it went; None for a blocking call without one.
+        client: the connected client that asked; None for a blocking call without one.
     """
 
     kind: creations.CreationKind
@@ -49,14 +57,15 @@ class _Creation(NamedTuple):
 
 @dataclass(eq=False)
 class Seed:
-    """What one fixture has created, and what it has changed of the creations of the fixtures that it uses.
+    """What one fixture has created, and its changes to the creations of the fixtures that it uses.
 
     Attributes:
-        includes: the seeds of the fixtures that it uses, directly or not.
-        began_at: when its set-up began.
-        creations: also those of the fixtures that it uses.
-        database: where its `rows` are from.
-        rows: they are in virtual time. None if there is nothing to copy.
+        fixture: the name of the fixture.
+        includes: the seeds of the fixtures that this fixture uses, directly or indirectly.
+        began_at: when the set-up began. Runs that have not changed since then are not copied again.
+        creations: what this fixture and the fixtures that it uses have created.
+        database: the database from which `rows` were read.
+        rows: the copied rows by table (`_seed_rows.Rows`), shifted to virtual time; None if there is no copy.
     """
 
     fixture: str
@@ -77,16 +86,20 @@ class Seeds:
 
     @contextmanager
     def recording(self, fixture: str, uses: Collection[str]) -> Iterator[Seed]:
-        """Note what is created during the set-up of a fixture, which uses the fixtures of these names."""
+        """Record what is created during the set-up of a fixture, and copy the rows when the ``with`` block ends.
+
+        `uses` holds the names of the fixtures that this fixture requests.
+        """
         used = [seed for seed in self._seeds if seed.fixture in uses]
         seed = Seed(fixture, {inner for outer in used for inner in (outer, *outer.includes)}, SystemClock().now())
         seed.creations = list(dict.fromkeys(creation for outer in used for creation in outer.creations))
         self._recording.append(seed)
-        before, creations.listener = creations.listener, self._note
+        # Every engine in this process calls this listener when it is asked to create a run or a schedule.
+        previous_listener, creations.listener = creations.listener, self._note
         try:
             yield seed
         finally:
-            creations.listener = before
+            creations.listener = previous_listener
             self._recording.remove(seed)
         if seed.creations:
             _take_copy(seed)
@@ -98,47 +111,68 @@ class Seeds:
             self._seeds.remove(seed)
 
     def rows_for(self, fixtures: Collection[str]) -> list[Any]:
-        """Return the copies for a test that uses the fixtures of these names, the oldest first."""
+        """Return the copied rows of each seed for a test that uses the named fixtures, oldest first.
+
+        If the seeds come from several databases, only those from the database of the newest seed are returned.
+        """
         used = [seed for seed in self._seeds if seed.fixture in fixtures and seed.rows is not None]
-        # A client that cannot switch to the test's database still has its runs.
-        staying = [known.client for known in current.all_connected() if not can_adopt(known)]
-        moving = [seed for seed in used if all(creation.client not in staying for creation in seed.creations)]
-        included = {inner for seed in moving for inner in seed.includes}
-        # A later copy has all schedules that the fixture did not delete.
+        # A client that cannot switch to the test's database keeps its runs, so their seeds are left out.
+        unadoptable_clients = [connection.client for connection in current.all_connected() if not can_adopt(connection)]
+        copied_seeds = [
+            seed for seed in used if all(creation.client not in unadoptable_clients for creation in seed.creations)
+        ]
+        included = {inner for seed in copied_seeds for inner in seed.includes}
+        # A seed has all the schedules of the seeds that it includes, except those that its fixture deleted. So the
+        # schedules of an included seed are ignored.
         return [
             seed.rows | {"schedules": []} if seed in included else seed.rows
-            for seed in moving
-            if seed.database == moving[-1].database
+            for seed in copied_seeds
+            if seed.database == copied_seeds[-1].database
         ]
 
     def _note(self, writer: Any, kind: creations.CreationKind, name: str) -> None:
+        """Add a creation to the seeds being recorded, if it is on the default database and in real time.
+
+        `writer` is the writer of the engine that creates the run or schedule.
+        """
         store = writer._store
-        owners = [known for known in current.all_connected() if getattr(known.engine, "writer", None) is writer]
-        known = owners[0] if owners else current.connected()  # a blocking call has followed that one
-        is_default = known is None or getattr(known.client, "_has_default_database", False)
+        owners = [
+            connection for connection in current.all_connected() if getattr(connection.engine, "writer", None) is writer
+        ]
+        # A writer without an owner belongs to a blocking call, which uses the database of the current client.
+        connection = owners[0] if owners else current.connected()
+        is_default = connection is None or getattr(connection.client, "_has_default_database", False)
         if is_default and isinstance(store.clock, SystemClock):
             database, at = store.path or store.address, store.clock.now()
-            if kind == "run with key":  # a fixture that is set up again finds the run of its first set-up
+            # A fixture that is set up again finds the run of its first set-up, so the first time must count.
+            if kind == "run with key":
                 at = self._first_at_by_keyed_run.setdefault((database, name), at)
-            creation = _Creation(kind, name, at, database, known and known.client)
-            for seed in self._recording.copy():  # a fixture may request another one during its set-up
+            creation = _Creation(kind, name, at, database, connection and connection.client)
+            # Several seeds can be recording, because a fixture may request another during its set-up.
+            for seed in self._recording.copy():
                 seed.creations.append(creation)
-                seed.began_at = min(seed.began_at, at)  # also, PostgreSQL's clock may be behind ours
+                # `at` is earlier for the run of an earlier set-up, or if PostgreSQL's clock is behind this process's.
+                seed.began_at = min(seed.began_at, at)
 
 
 def _take_copy(seed: Seed) -> None:
-    """Read the rows of a seed from the default database, as that is at the end of the set-up."""
+    """Read a seed's rows from the default database into `seed.rows`, and shift them to the virtual start time."""
+    # The two modules below load SQLite, so check first that it is usable.
     check_sqlite()
     from osprotocol.testing._seed_rows import Created, read_rows
     from osprotocol.testing._seed_times import move_to
 
     seed.database, created = seed.creations[-1].database, Created()
-    at_by_name = {"run": created.at_by_run, "run with key": created.at_by_keyed_run, "schedule": created.at_by_schedule}
+    times_by_kind = {
+        "run": created.at_by_run,
+        "run with key": created.at_by_keyed_run,
+        "schedule": created.at_by_schedule,
+    }
     for creation in seed.creations:
         if creation.database == seed.database:
-            at_by_name[creation.kind].setdefault(creation.name, creation.at)
-    for known in filter(can_adopt, current.all_connected()):
-        call_on_loop(known, partial(_let_runs_rest, known.engine))
+            times_by_kind[creation.kind].setdefault(creation.name, creation.at)
+    for connection in filter(can_adopt, current.all_connected()):
+        call_on_loop(connection, partial(_let_runs_rest, connection.engine))
     try:
         seed.rows = read_rows(seed.database, created, seed.began_at)
     except EngineError as error:  # the set-up may have removed its database, and its tests may not need the runs
@@ -150,7 +184,7 @@ def _take_copy(seed: Seed) -> None:
 
 
 async def _let_runs_rest(engine: Any) -> None:
-    """Wait for the running steps, and park the waiting runs, so that a copy repeats nothing."""
+    """Wait for the running steps, and park the waiting runs, so that no test has to execute a step again."""
     activity, stopwatch, quiet_polls = _Activity(engine, People()), debugger.Stopwatch(), 0
     while quiet_polls < _QUIET_POLLS and stopwatch.read() < _STEP_S:
         engine.catch_up()
@@ -162,13 +196,16 @@ async def _let_runs_rest(engine: Any) -> None:
 
 
 async def plant(engine: Any, copies: list[Any]) -> None:
-    """Give the engine of a new test database the copies of some seeds, as if they had been there before it opened."""
+    """Write the rows of some seeds into an engine's new database, as if they had been there before it opened."""
     from osprotocol.testing._seed_rows import write_rows
 
     store = engine.store
     await engine.writer.drain()
     with store.lock:
         write_rows(store.path, copies)
-        store._has_read_ids = False  # or it would take their old events for news, and call their callbacks again
+        # Make the store read its newest ids afresh. Otherwise it would report the copied events as new, and their
+        # callbacks would be called again.
+        store._has_read_ids = False
         store._collect_changes(store._checked_connection())
+    # `write_rows` assigned the claimed runs to a stopped worker. Release them, as after a crash.
     await reap_dead(store, engine.writer, engine.worker.key)

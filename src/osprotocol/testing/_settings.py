@@ -1,4 +1,4 @@
-"""The settings that a `Verifier` passes to a `Verification`."""
+"""The settings that a `Verifier` (`verifier.py`) passes to a `Verification` (`verification.py`)."""
 
 from __future__ import annotations
 
@@ -10,7 +10,16 @@ from osprotocol.testing.script import Message
 
 
 class Settings(NamedTuple):
-    """The validated arguments of `Verifier`, which describes them."""
+    """The validated arguments of `Verifier`.
+
+    Attributes:
+        people: the scripted people who answer requests.
+        messages: the messages that each run receives.
+        stand_ins: for some steps, the function that is called instead.
+        max_crashes: the maximum number of crashes at commits, and separately after checkpoints; None for no limit.
+        reset: undoes the side effects of the previous run; None if the user gave none.
+        probe: returns the side effects of a run; None if the user gave none.
+    """
 
     people: People
     messages: tuple[Message, ...]

@@ -1,4 +1,9 @@
-"""Follows a transaction of SQLAlchemy through its events, where no PostgreSQL server can tell how it ended."""
+"""Follows a SQLAlchemy transaction through its events, where no PostgreSQL server can report how it ended.
+
+In a test, a start with ``connection=`` is held until the application's transaction commits. `_caller_transactions.py`
+uses this module if the application's database is not PostgreSQL, or if the test runs inside a transaction that never
+commits.
+"""
 
 from __future__ import annotations
 
@@ -15,35 +20,38 @@ if TYPE_CHECKING:
     from osprotocol._postgres.caller.status import CommitStatus
 
 
-def connection_of(given: Any) -> tuple[Connection, Session | None]:
-    """Return the connection of a session or connection, in a transaction as after any start.
+def connection_of(session_or_connection: Any) -> tuple[Connection, Session | None]:
+    """Return the underlying connection, with a transaction begun, and the session if it is a test's; else None.
 
-    The second item is the session if its commit counts as the commit, although it only releases a savepoint. That is
-    how SQLAlchemy recommends running a test inside a transaction that never commits.
+    SQLAlchemy recommends running a test inside an outer transaction that never commits, with a session in the mode
+    ``create_savepoint``. The commit of such a session only releases a savepoint, but must count as the commit.
     """
-    given.execute(select(1)).close()
-    if isinstance(given, Connection):
-        return given, None
-    session = given() if isinstance(given, scoped_session) else given
+    # SQLAlchemy begins a transaction at the first statement, as it would at a real start.
+    session_or_connection.execute(select(1)).close()
+    if isinstance(session_or_connection, Connection):
+        return session_or_connection, None
+    session = session_or_connection() if isinstance(session_or_connection, scoped_session) else session_or_connection
     mode = getattr(session, "join_transaction_mode", None)  # SQLAlchemy 1.4 has none
     is_in_test = mode == "create_savepoint" and isinstance(session.get_bind(), Connection)
     return session.connection(), session if is_in_test else None
 
 
 def parameters_in_url(connection: Connection) -> dict[str, Any]:
-    """Return the parameters for a second connection, beside one of a driver that does not tell them."""
+    """Return the parameters for a second connection from the engine's URL, for drivers that do not expose them."""
     url = connection.engine.url
     parameters = url.translate_connect_args(username="user", database="dbname")
     return parameters | {name: url.query[name] for name in ("host", "port") if name in url.query}
 
 
 class ObservedTransaction:
-    """The transaction of a connection, from now on. A rollback to an earlier savepoint aborts it too.
+    """The current transaction of a connection, observed from one start on. It implements `CallerTransaction`.
+
+    A rollback to a savepoint from before the start also counts as an abort, because it would undo the start.
 
     Args:
-        connection: it is in a transaction.
-        session: a session whose commit counts as well.
-        cleanups: gets the removal of the listeners.
+        connection: a connection that is in a transaction.
+        session: a session whose commit also counts as the commit; None if only the connection's commit counts.
+        cleanups: receives the callbacks that remove the event listeners.
     """
 
     def __init__(self, connection: Connection, session: Session | None, cleanups: ExitStack) -> None:
@@ -51,6 +59,7 @@ class ObservedTransaction:
         self._transaction: Any = connection.get_transaction()
         self.identity: object = self._transaction
         self._later_savepoints: set[str] = set()
+        """The names of the savepoints that were created after the start. A rollback to one of them keeps the start."""
         self._is_committing = False
         self._status: CommitStatus = "committed" if connection._is_autocommit_isolation() else "in progress"
         self._listen(connection, "after_execute", self._on_statement)
@@ -62,8 +71,9 @@ class ObservedTransaction:
             self._listen(session, "after_commit", self._on_session_commit)
 
     def status(self) -> CommitStatus:
-        """Return the status now, in any thread."""
-        # The event precedes the commit, which may still fail. Afterwards, the transaction is no longer active.
+        """Return ``in progress``, ``committed`` or ``aborted``. This may be called from any thread."""
+        # SQLAlchemy fires "commit" before the commit, which may still fail. The commit has succeeded once the
+        # transaction is inactive and `_on_error` has not been called.
         if self._is_committing and not self._transaction.is_active and self._status == "in progress":
             self._status = "committed"
         return self._status
@@ -73,6 +83,7 @@ class ObservedTransaction:
         self._cleanups.callback(event.remove, target, name, listener)
 
     def _end(self, status: CommitStatus) -> None:
+        """Set the final status, unless the transaction already has one."""
         if self.status() == "in progress":
             self._status = status
 
@@ -94,5 +105,6 @@ class ObservedTransaction:
             self._end("aborted")
 
     def _on_session_commit(self, session: Session) -> None:
+        # SQLAlchemy also fires "after_commit" when a `begin_nested()` block ends.
         if not session.in_nested_transaction():
             self._end("committed")
