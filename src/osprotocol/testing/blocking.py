@@ -1,6 +1,13 @@
-"""The client of ``testing.blocking()`` and the pytest fixture ``osp``: the blocking client over `testing.connect`.
+"""The blocking test client, which is the value of ``testing.blocking()`` and of the pytest fixture ``osp``.
 
-Runs move only during its calls, and each call returns when they have come to rest. So a test never races with a step.
+It wraps the async client of `testing.connect`, which runs on an event loop in a background thread. Runs move only
+during the client's calls, and each call returns when the runs *rest*: each has ended or waits for a timer or a person.
+So a test never races with a step.
+
+`_Fixture` is the entry point, and `_open` assembles the parts. A *route* (`_blocking/routes.py`) carries a blocking
+call to the loop. `_resting.py` waits for the runs, and `_applications.py` redirects the clients that the application
+under test opens. With Django, a `Lender` lends the test's database connections to steps, and `Turns` lets only one
+thread use them at a time.
 """
 
 from __future__ import annotations
@@ -47,21 +54,27 @@ PATIENCE_S = 60.0
 
 
 class _TestRoute(ConnectedRoute):
-    """Lets runs move during a call, and waits until they rest. Create it on the loop, inside the client's task."""
+    """The route of the test's calls: it lets runs move during a call, and waits until they rest.
+
+    Create it on the loop, in the task that opened the client, because it reads that task's current client.
+    """
 
     def __init__(self, client: VirtualClient, clock: RestingClock, lender: Lender | None) -> None:
-        known = connected()
-        assert known is not None
-        super().__init__(known)
+        connection = connected()
+        assert connection is not None
+        super().__init__(connection)
         self._client = client
         self._clock = clock
         self._lender = lender
         self._is_behind = False
+        """Whether a call could not let the runs move, because Django's connections could not be lent to steps."""
 
     def for_start(self) -> Route:
+        """Return this route, so that a start never falls back to a connection of its own."""
         return self
 
     def call(self, function: Callable[[Client], Awaitable[T]], *, waits: bool = False) -> T:
+        """Await `function(client)` on the loop, and return its result. `waits` says that it waits for runs to move."""
         turns, thread = self._clock.turns, threading.get_ident()
         has_turn = turns is not None and turns.thread == thread
 
@@ -70,26 +83,39 @@ class _TestRoute(ConnectedRoute):
             async with turns.yielded():
                 return await function(client)
 
-        if has_turn or running.get() is not None or callback_starters.get():  # a step cannot wait for its own end
+        # The caller is a step or a callback, so waiting for the runs to rest would wait for the caller itself. If it
+        # waits for other runs, it must give up its turn, which their steps need.
+        if has_turn or running.get() is not None or callback_starters.get():
             return super().call(without_turn if has_turn and waits else function)
         if waits or self._lender is None or self._lender.can_lend:
             return super().call(lambda client: self._moving(partial(function, client), waits, thread))
+        # Steps cannot have Django's connections, for example inside `atomic()`. `catch_up` moves the runs afterwards.
         self._is_behind = True
         return super().call(function)
 
     async def _moving(self, call: Callable[[], Awaitable[T]], waits: bool, thread: int) -> T:
+        """Await `call()` while runs may move, and wait for the runs to rest before and after it.
+
+        Args:
+            call: the work of the blocking call.
+            waits: whether the call waits for a run, in which case the clock may jump.
+            thread: the id of the thread that is blocked in the call.
+        """
         clock = self._clock
         with nullcontext() if clock.turns is None else clock.turns.opened(), clock.called_from(thread):
             self._is_behind = False
             await self._client.people._show_open(self._client, clock)
             was_resting = await clock.settle_earlier_work()
-            clock._holds -= waits  # time jumps only while the test waits for a run
+            # Lift the permanent hold of `_open` (True counts as 1), so that time jumps only while the test waits for a
+            # run.
+            clock._holds -= waits
             try:
                 return await call()
             finally:
                 clock._holds += waits
                 task = asyncio.current_task()
                 if task is not None and not task.cancelling():
+                    # A slow step that was already running before this call must not make the call fail.
                     await (clock.settle() if was_resting else clock.settle_briefly())
 
     def catch_up(self) -> None:
@@ -99,7 +125,11 @@ class _TestRoute(ConnectedRoute):
 
 
 class _ApplicationRoute(ConnectedRoute):
-    """The test's route for the calls that name no client, such as ``delay()``. They may pass real dates."""
+    """The route of the blocking calls that name no client, such as ``delay()``.
+
+    It forwards to the test's route, but marks each call as the application's. The clock then converts dates that were
+    computed from the real time (`RestingClock.takes_real_dates`).
+    """
 
     def __init__(self, route: _TestRoute) -> None:
         super().__init__(route._known)
@@ -149,11 +179,14 @@ class BlockingClock:
         self._holding(self._clock.settle)
 
     def _moving(self, move: Callable[[], Awaitable[None]]) -> None:
+        """Run a function that changes the time, and stop the application's timers from following real time."""
         if isinstance(self._clock, RestingClock):
-            self._clock.follows_real_time = False  # the test has taken charge of the time
+            self._clock.follows_real_time = False  # The test controls the time from here on.
         self._holding(move)
 
     def _holding(self, move: Callable[[], Awaitable[None]]) -> None:
+        """Await `move()` on the loop while runs may move, but the clock does not jump by itself."""
+
         async def call(_: Client) -> None:
             with self._clock.hold():
                 await move()
@@ -189,10 +222,14 @@ def connect_blocking() -> Iterator[BlockingVirtualClient]:
 
 
 class _Fixture(ExitStack):
-    """A blocking test client that opens when the test asks for it, or when the application connects before that.
+    """Opens the blocking test client when the test asks for it, or earlier if the application connects first.
+
+    The pytest plugin (`pytest_osprotocol`) calls `expect_application` before the test's other fixtures, and enters
+    `in_use` for the fixture ``osp``. Between the two, `osprotocol/connect.py` calls `takes` for each new client, and
+    `join` if that returns True.
 
     Args:
-        seeds: the copies of the runs and schedules that its database begins with.
+        seeds: the copied rows of the runs and schedules with which the database begins (`_seeds.py`).
     """
 
     def __init__(self, seeds: Sequence[Any] = ()) -> None:
@@ -200,9 +237,10 @@ class _Fixture(ExitStack):
         self._seeds = seeds
         self._test_thread, self._process = threading.get_ident(), os.getpid()
         self._opened: tuple[BlockingVirtualClient, Applications] | None = None
+        """The result of `_open`, if the application connected before `in_use`; otherwise None."""
 
     def expect_application(self) -> None:
-        """Take the clients that other fixtures of the test connect to the default database."""
+        """Redirect the clients that other fixtures of the test connect to the default database, until `in_use`."""
         _test_hosts.append(self)
         self.callback(self._stop_expecting)
 
@@ -211,16 +249,22 @@ class _Fixture(ExitStack):
             _test_hosts.remove(self)
 
     def takes(self, path: Path | None, *, is_default: bool) -> bool:
-        # Django's connections can only be borrowed in the test's thread, so there the client is adopted later.
+        """Return whether a new client is to be redirected to the test's database."""
+        # Django's connections can only be borrowed in the test's thread, and this may be another. So with Django the
+        # client connects normally, and `Applications.hosting` switches it to the test's database later.
         return is_default and os.getpid() == self._process and not django_connections.is_set_up()
 
     async def join(self, client: Client, settings: dict[str, Any]) -> Engine:
+        """Open the test client if necessary, and return an engine on its database for the application's `client`."""
         self._opened = self._opened or self.enter_context(_open(self._test_thread, self._seeds))
         return await self._opened[1].join(client, settings)
 
     @contextmanager
     def in_use(self) -> Iterator[BlockingVirtualClient]:
-        """Make the client the default of the process. If an application has opened it, it outlasts that."""
+        """Yield the test client, and make it the default of the process for a ``with`` block.
+
+        The client closes with the block, unless `join` opened it. Then it stays open until this `_Fixture` exits.
+        """
         self._stop_expecting()
         with ExitStack() as stack:
             client, applications = self._opened or stack.enter_context(_open(self._test_thread, self._seeds))
@@ -230,17 +274,20 @@ class _Fixture(ExitStack):
 
 @contextmanager
 def _open(test_thread: int, seeds: Sequence[Any]) -> Iterator[tuple[BlockingVirtualClient, Applications]]:
+    """Open a test client on the background loop, and yield it with the `Applications` that redirects other clients."""
     lender, clock = None, RestingClock(lambda: PATIENCE_S)
     if django_connections.is_set_up():
         from osprotocol.django.testing import Lender
 
         lender = Lender()
     client, loop = connect(clock=clock), background().loop
+    # This hold is never released. `_TestRoute` lifts it only while the test waits for a run.
     clock._holds += 1
 
     async def open_client() -> _TestRoute:
         clock.turns = None if lender is None else Turns(lender.lent)
-        with nullcontext() if clock.turns is None else clock.turns.opened():  # for lifespans
+        # The lifespans that run while the client opens may need a thread.
+        with nullcontext() if clock.turns is None else clock.turns.opened():
             await client.open()
         clock.own = FixtureMember(engine_of(client), client.people)
         clock.pending_starts = client._pending_starts
@@ -257,6 +304,8 @@ def _open(test_thread: int, seeds: Sequence[Any]) -> Iterator[tuple[BlockingVirt
         try:
             clock.turns.cancel()
             with clock.turns.opened():
+                # Some steps were still waiting for a thread or using one, so stop them instead of waiting for their
+                # end.
                 if not clock.turns.is_idle:
                     await client.crash()
                 await client.close()
@@ -270,7 +319,9 @@ def _open(test_thread: int, seeds: Sequence[Any]) -> Iterator[tuple[BlockingVirt
         stack.callback(route_by_client.pop, client)
         applications = Applications(client, clock, test_thread)
         stack.callback(applications.close)
-        stack.callback(close_clients, client._target)  # the loop that they share with the client cannot wait for them
+        # Close the connections of blocking calls from this thread, before the client closes. They share the client's
+        # loop, which could not wait for them.
+        stack.callback(close_clients, client._target)
         if lender is not None:
             stack.enter_context(lender.committing_blocks(route.catch_up))
         yield BlockingVirtualClient(route, client), applications
@@ -278,19 +329,20 @@ def _open(test_thread: int, seeds: Sequence[Any]) -> Iterator[tuple[BlockingVirt
 
 @contextmanager
 def _as_default(path: Path) -> Iterator[None]:
-    """Lead other processes, such as those of steps, to the test's database."""
-    before, os.environ["OSP_URL"] = os.environ.get("OSP_URL"), str(path)
+    """Set ``OSP_URL`` for a ``with`` block, so that new clients and other processes use the test's database."""
+    previous_url, os.environ["OSP_URL"] = os.environ.get("OSP_URL"), str(path)
     try:
         yield
     finally:
         os.environ.pop("OSP_URL", None)
-        if before is not None:
-            os.environ["OSP_URL"] = before
+        if previous_url is not None:
+            os.environ["OSP_URL"] = previous_url
 
 
 class _CallableModule(ModuleType):
-    """``testing.blocking`` is both a function and the released path of this module."""
+    """Makes this module callable, because ``testing.blocking`` is both a public function and a released module."""
 
+    # `__wrapped__` lets `inspect.signature` find the signature of the function.
     __call__ = __wrapped__ = staticmethod(connect_blocking)
 
 

@@ -1,4 +1,10 @@
-"""`connect`: a client on a database of its own, with virtual time, that cleans up after itself."""
+"""The async test client: `connect` returns a client with a temporary database, virtual time and repeatable ids.
+
+`VirtualClient` is a normal client with an embedded SQLite engine and three background tasks. They let scripted people
+answer (`people.py`), fail a test that awaits a run which needs attention (`stuck.py`), and store the starts that passed
+``connection=`` once their transactions commit (`_pending_starts.py`). `drop` simulates a crash, for
+`VirtualClient.crash` and for `verify`.
+"""
 
 from __future__ import annotations
 
@@ -29,11 +35,12 @@ from osprotocol.testing.people import People
 from osprotocol.testing.stuck import Awaited
 
 FOR_GOOD_MS = 86_400_000
+"""A linger time of one day, so that in a test a waiting run stays in memory instead of being parked."""
 
 
 @cache
 def _empty_database() -> bytes:
-    """Return the template of temporary databases: copying it is quicker than creating the tables."""
+    """Return the bytes of a migrated, empty database. Copying them is quicker than creating the tables each time."""
     check_sqlite()
     from osprotocol._sqlite.database import migrate, open_connection
 
@@ -46,7 +53,10 @@ def _empty_database() -> bytes:
 
 
 class _Activity:
-    """An embedded engine and its people as a clock looks at them: what is queued, what executes, how often it moved."""
+    """Reports to a virtual clock whether an embedded engine and its scripted people are busy.
+
+    It implements `Watched` in `clock.py`.
+    """
 
     def __init__(self, engine: Any, people: People, pending_starts: PendingStarts | None = None) -> None:
         self._engine = engine
@@ -55,23 +65,26 @@ class _Activity:
 
     @property
     def is_idle(self) -> bool:
+        """Whether no workflow code is running and nothing waits to be committed, read or answered. Steps may run."""
         engine = self._engine
         parts = (engine.writer, engine.readers, engine.run_logs, self._people, *self._pending_starts)
         attempts = engine.worker.attempts.values()
-        live = (one for one in attempts if not one.claim.is_over)
-        is_running = any(attempt.pending_work.is_code_running for attempt in live)
+        live_attempts = (attempt for attempt in attempts if not attempt.claim.is_over)
+        is_running = any(attempt.pending_work.is_code_running for attempt in live_attempts)
         is_settled = not (is_running or engine.worker.replay_checks_in_progress) and not any(
-            one.local(IdleChecks) for one in attempts
+            attempt.local(IdleChecks) for attempt in attempts
         )
-        return is_settled and not engine.worker.processes.is_starting and all(one.is_idle for one in parts)
+        return is_settled and not engine.worker.processes.is_starting and all(part.is_idle for part in parts)
 
     @property
     def is_quiet(self) -> bool:
+        """Whether the engine is idle, and no step, background task or callback is running either."""
         worker, callbacks = self._engine.worker, self._engine.callbacks
         return self.is_idle and not worker.executing and not worker.tasks.pending and not callbacks._runner_by_run
 
     @property
     def moves(self) -> int:
+        """The number of commits, reads and scripted answers so far."""
         return int(self._engine.writer.round + self._engine.readers.finished_count) + self._people.moves
 
 
@@ -93,7 +106,8 @@ class VirtualClient(Client):
         path: Path | None,
         settings: dict[str, Any],
     ) -> None:
-        hooks.import_deferred()  # in the test's thread
+        # Do the deferred imports here, in the test's thread, because the client may open in another.
+        hooks.import_deferred()
         super().__init__(self._open_engine_here)
         self.clock = clock
         self.people = people
@@ -103,7 +117,9 @@ class VirtualClient(Client):
         self._folder: tempfile.TemporaryDirectory[str] | None = None
         self._pending_starts = PendingStarts(clock)
         self._detach: Callable[[], None] | None = None
+        """Detaches this client from the clock; None while the client is not open."""
         self._serving: list[asyncio.Task[None]] = []
+        """The background tasks that `open` has started."""
 
     @property
     def path(self) -> Path:
@@ -112,6 +128,7 @@ class VirtualClient(Client):
         return self._path
 
     async def _open_engine_here(self) -> Engine:
+        """Create the temporary database if no path was given, and open the engine. `Client.open` calls this."""
         if self._path is None:
             # Windows cannot delete a database that the test itself has left open, which is no reason to fail it.
             self._folder = tempfile.TemporaryDirectory(prefix="osprotocol-test-", ignore_cleanup_errors=True)
@@ -119,6 +136,7 @@ class VirtualClient(Client):
             self._path.touch(mode=0o600)
             self._path.write_bytes(_empty_database())
         settings = {**self._settings, "durability": "off", "clock": self.clock, "ids": self.ids}
+        # This second client is used only to open an engine with the test's clock and ids.
         inner = connect_hooked(self._path, purpose="test", **settings)
         engine = await inner._open_engine()
         self._target = inner._target
@@ -146,7 +164,8 @@ class VirtualClient(Client):
         return self
 
     async def _leave(self) -> None:
-        if not self._pending_starts.is_idle:  # a committed start outlasts its process
+        """Detach from the clock and stop the background tasks, before the client closes or crashes."""
+        if not self._pending_starts.is_idle:  # On PostgreSQL, a committed start would survive its process.
             await self._pending_starts.store_committed(self._engine)
         self._pending_starts.close()
         if self._detach is not None:
@@ -166,7 +185,7 @@ class VirtualClient(Client):
             await super().close()
         finally:
             if self._folder is not None:
-                if is_held(str(self._path)):  # a blocking call may have connected by itself
+                if is_held(str(self._path)):  # A blocking call may have opened its own connection to the file.
                     close_clients(self._target)
                 self._folder.cleanup()
 
@@ -182,20 +201,25 @@ class VirtualClient(Client):
 
 
 async def drop(engine: Any) -> None:
-    """Take an embedded engine out of this process without any of its goodbyes."""
+    """Stop an embedded engine as a crash would: without committing, releasing its runs or calling callbacks.
+
+    Threads, processes and files are still freed, because the test's process lives on.
+    """
+    # First stop everything that could begin new work, and discard what is not committed.
     engine.router.feed.stop()
     engine.timers.stop()
     engine.callbacks.fallback.stop()
     engine.worker.accepts_runs = False
     engine._on_commit = engine.writer._on_commit = lambda group: None
     engine.writer._queue.clear()
-    engine.writer._is_closed = True  # a dead process tells nothing of what its steps did last
+    engine.writer._is_closed = True  # A dead process cannot record what its steps did last.
     engine.run_logs._buffered_rows.clear()
     membership = engine._membership
     if membership is not None:
         membership._stopped = True
         if membership._check_timer is not None:
             membership._check_timer.cancel()
+    # Then stop the code of all runs. Fencing unwinds an attempt without storing anything.
     attempts = [*engine.worker.attempts.values(), *engine.worker.warm]
     tasks = [task for attempt in attempts for task in attempt.scheduler.branches]
     engine.worker.warm.clear()
@@ -205,11 +229,12 @@ async def drop(engine: Any) -> None:
     for task in spawned:
         task.cancel()
     await asyncio.gather(*tasks, *spawned, return_exceptions=True)
+    # Discard what the code has queued while it unwound, and free the resources.
     engine.run_logs._buffered_rows.clear()
     engine.writer._queue.clear()
     await engine.writer.drain()
     if membership is not None:
-        membership._unregister()  # the system lets go of a dead process's lock
+        membership._unregister()  # The operating system would release a dead process's lock.
     engine._stop_monitoring()
     await engine.readers.close()
     await engine.writer.close()

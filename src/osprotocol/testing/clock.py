@@ -1,4 +1,10 @@
-"""`VirtualClock`: time that stands still until a test moves it, or jumps to the next timer when nothing happens."""
+"""A clock for tests, whose time stands still until the test moves it or, with `autojump`, until nothing happens.
+
+The engine reads the time and sets its timers through this clock, so a test can pass days in milliseconds. Time may move
+only when the engines have finished reacting to the present. Each test client therefore attaches a `Watched` object,
+which the clock polls in real time to learn whether anything is still happening. Instants are microseconds since 1970
+UTC. `_resting.py` has the subclass for the blocking test client.
+"""
 
 from __future__ import annotations
 
@@ -16,31 +22,32 @@ from osprotocol._foundation.tasks import start_task
 from osprotocol.protocol._options import span_ms
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
-"""Where a virtual clock begins when nothing else is said."""
+"""The default start time of a virtual clock."""
 
-# Rounds of the event loop without anything to do after which nothing can come any more by itself.
+# After this many quiet iterations of the event loop in a row, no chain of callbacks is assumed to be left.
 _CALM_ROUNDS = 20
-# Real time in which a step, thread or other process may still bring something, and how often we look.
+# The interval between polls in real time, and the number of polls in a row that must find no activity. Together they
+# give a step, a thread or another process time to deliver something.
 _LOOK_S = 0.001
 _CALM_LOOKS = 5
-# Another process, or another client of this one, sees a commit only when it looks for it.
+# The number of polls if several engines share the clock. An engine sees another's commit only at its next check.
 _LOOKS_FOR_OTHERS = 90
 
 
 class Watched(Protocol):
-    """What a clock asks before it says that nothing happens."""
+    """A source of activity, such as an engine, that the clock polls before it concludes that nothing is happening."""
 
     @property
     def is_idle(self) -> bool:
-        """Nothing waits to be committed or sent."""
+        """Whether nothing waits to be committed or sent. Steps may still be running."""
 
     @property
     def is_quiet(self) -> bool:
-        """Idle, and no code executes: only people, timers and others can move something."""
+        """Whether it is idle and no code is executing, so that only people, timers or other engines can move a run."""
 
     @property
     def moves(self) -> int:
-        """Grows whenever something happened."""
+        """A counter that grows whenever something happens, which reveals activity between two polls."""
 
 
 class _VirtualTimer:
@@ -74,20 +81,23 @@ class VirtualClock:
         self._now = from_datetime(start)
         self._autojump = autojump
         self._timers: list[tuple[int, int, _VirtualTimer]] = []
+        """A heap of (due time, sequence number, timer). The number makes equal times fire in the order of creation."""
         self._numbers = itertools.count()
         self._watched: list[Watched] = []
         self._engines = 0
+        """How many engines are attached."""
         self._holds = 0
+        """How many `hold` blocks are active. The clock jumps only while this is 0."""
         self._jumper: asyncio.Task[None] | None = None
 
     # ------------------------------------------------------- what an engine needs
 
     def now(self) -> int:
-        """The instant in microseconds since 1970 UTC."""
+        """Return the virtual time in microseconds since 1970 UTC."""
         return self._now
 
     def call_at(self, when: int, callback: Callable[[], None]) -> _VirtualTimer:
-        """Call back once the clock has come to `when`."""
+        """Schedule `callback` for the instant `when`, and return a timer that can be cancelled."""
         timer = _VirtualTimer(when, callback)
         if when <= self._now:
             asyncio.get_running_loop().call_soon(timer.fire)
@@ -96,11 +106,12 @@ class VirtualClock:
         return timer
 
     def attach(self, watched: Watched, *, is_engine: bool = True) -> Callable[[], None]:
-        """Ask this too before time jumps or a wait for calm ends; gives what ends it.
+        """Poll `watched` before time jumps or `settle` returns, and return a function that detaches it.
 
         Args:
-            watched: what to ask.
-            is_engine: whether it looks for the commits of others by itself, now and then.
+            watched: the source of activity.
+            is_engine: whether it is an engine, which checks periodically for the commits of others. With several
+                engines, `settle` waits long enough for those checks.
         """
         self._watched.append(watched)
         self._engines += is_engine
@@ -130,8 +141,8 @@ class VirtualClock:
         Args:
             duration: seconds, or a timedelta.
         """
-        length = span_ms(duration, "advance") or 0
-        await self.advance_to(to_datetime(self._now + length * US_PER_MS))
+        duration_ms = span_ms(duration, "advance") or 0
+        await self.advance_to(to_datetime(self._now + duration_ms * US_PER_MS))
 
     async def advance_to(self, moment: datetime) -> None:
         """Move the time forward to a moment. See `advance`."""
@@ -153,16 +164,18 @@ class VirtualClock:
     async def settle(self) -> None:
         """Wait until every run is waiting for a timer, a person or a running step."""
         with self.hold():
-            rounds = looks = 0
-            while rounds < _CALM_ROUNDS:
+            # There are two ways to finish. A single quiet engine needs only some iterations of the loop, which is fast.
+            # With a running step or several engines, some polls in a row, in real time, must find no activity.
+            quiet_rounds = idle_polls = 0
+            while quiet_rounds < _CALM_ROUNDS:
                 await asyncio.sleep(0)
                 if self._is_quiet and self._engines < 2:
-                    rounds += 1
+                    quiet_rounds += 1
                     continue
-                rounds, before = 0, self._moves
+                quiet_rounds, previous_moves = 0, self._moves
                 await asyncio.sleep(_LOOK_S)
-                looks = looks + 1 if self._is_idle and self._moves == before else 0
-                if looks >= (_CALM_LOOKS if self._engines < 2 else _LOOKS_FOR_OTHERS):
+                idle_polls = idle_polls + 1 if self._is_idle and self._moves == previous_moves else 0
+                if idle_polls >= (_CALM_LOOKS if self._engines < 2 else _LOOKS_FOR_OTHERS):
                     return
 
     @contextmanager
@@ -194,28 +207,33 @@ class VirtualClock:
 
     @property
     def _next_at(self) -> int | None:
+        """The instant of the next timer that is not cancelled; None if there is none."""
         self._drop_cancelled()
         return self._timers[0][0] if self._timers else None
 
     def _due(self, target: int) -> bool:
+        """Return whether a timer is due at or before the instant `target`."""
         return (at := self._next_at) is not None and at <= target
 
     def _fire_next(self) -> None:
+        """Move the time to the earliest timer, and fire all timers of that instant. There must be a timer."""
         when = self._timers[0][0]
         self._now = max(self._now, when)
         while self._due(when):
             heapq.heappop(self._timers)[2].fire()
 
     async def _jump_when_calm(self) -> None:
-        looks, before = 0, -1
+        """Jump to the next timer whenever several polls in a row find no activity and no hold, until cancelled."""
+        quiet_polls, previous_moves = 0, -1
         while True:
             await asyncio.sleep(_LOOK_S)
             self._drop_cancelled()
-            calm = not self._holds and self._is_quiet and self._moves == before
-            looks, before = (looks + 1 if calm else 0), self._moves
-            if looks >= _CALM_LOOKS and self._timers:
-                looks = 0
+            is_quiet = not self._holds and self._is_quiet and self._moves == previous_moves
+            quiet_polls, previous_moves = (quiet_polls + 1 if is_quiet else 0), self._moves
+            if quiet_polls >= _CALM_LOOKS and self._timers:
+                quiet_polls = 0
                 await self._jump()
 
     async def _jump(self) -> None:
+        """Jump to the next timer. `RestingClock` overrides this."""
         self._fire_next()

@@ -1,4 +1,16 @@
-"""Values as flat lists of texts by path, so that what varies by itself can be told from what differs."""
+"""Flattens a value into strings by path, so that `verify` can compare two values part by part.
+
+Some parts of a result vary by themselves, such as a generated id. Comparing each *leaf* separately lets
+`verification.py` ignore those parts and still notice a difference in the others. For example, ``{"ids": [7]}``
+becomes::
+
+    ""                   a dict of 1
+    "['ids']"            a list of 1
+    "['ids'][0]"         7
+    "['ids'][0] (type)"  int
+
+Paths and strings appear in the messages of `verify`.
+"""
 
 from __future__ import annotations
 
@@ -9,13 +21,16 @@ from osprotocol._runtime.calls.describe import arguments_digest
 from osprotocol._values.inspection.kinds import kind_of, parts_of
 
 Leaves: TypeAlias = dict[str, str]
-"""By path, such as ``.items[2]``: the text of a scalar, or the type and size of what has parts."""
+"""By path, such as ``.items[2]``: the `repr` of a scalar, or the type and size of a container. The root is ``""``."""
 ABSENT = "nothing"
+"""What a message shows for a path that a value does not have."""
 
 _MOST_LEAVES = 2_000
+"""An ordered container that would raise the number of leaves above this is represented by a digest of its content."""
 _DEEPEST = 20
 _SHOWN_CHARACTERS = 160
 _ADDRESS = re.compile(r" at 0x[0-9a-f]+")
+"""A memory address in a default `repr`. It is removed from error messages, because it differs in every run."""
 
 
 class _Summary(str):
@@ -25,35 +40,47 @@ class _Summary(str):
 
 
 def leaves_of(value: Any, *, is_ordered: bool = True) -> Leaves:
-    """The leaves of a value. Unless it `is_ordered`, the order of items and of the lines of a text does not count."""
+    """Return the leaves of a value. If `is_ordered` is False, the order of items and of lines of text is ignored."""
     leaves: Leaves = {}
     _add(leaves, "", value, is_ordered, ())
     return leaves
 
 
-def _add(leaves: Leaves, path: str, value: Any, is_ordered: bool, above: tuple[int, ...]) -> None:
-    kind, name = kind_of(value), type(value).__name__
+def _add(leaves: Leaves, path: str, value: Any, is_ordered: bool, ancestor_ids: tuple[int, ...]) -> None:
+    """Add the leaves of `value` to `leaves`, under `path`.
+
+    `ancestor_ids` holds the `id` of each enclosing container, to stop at cycles and at the maximum depth.
+    """
+    kind, type_name = kind_of(value), type(value).__name__
     if isinstance(value, BaseException):
-        leaves[path], leaves[f"{path} (message)"] = name, _ADDRESS.sub("", repr(str(value)))
+        leaves[path], leaves[f"{path} (message)"] = type_name, _ADDRESS.sub("", repr(str(value)))
     elif isinstance(value, str | bytes) and not is_ordered and len(lines := value.splitlines()) > 1:
-        _add(leaves, path, lines, is_ordered, above)
+        _add(leaves, path, lines, is_ordered, ancestor_ids)
     elif kind == "atom":
+        # Python limits the number of digits when it converts an integer to decimal, but not to hexadecimal.
         leaves[path] = hex(value) if type(value) is int and value.bit_length() > 4_096 else repr(value)
-        leaves[f"{path} (type)"] = name
+        leaves[f"{path} (type)"] = type_name
     elif kind in ("array", "buffer"):
-        leaves[path] = _Summary(f"a {name} with the digest {arguments_digest((value,), {})}")
+        leaves[path] = _Summary(f"a {type_name} with the digest {arguments_digest((value,), {})}")
         leaves[f"{path} (shape)"] = str(value.shape if hasattr(value, "shape") else len(value))
-    elif kind not in ("sequence", "set", "mapping", "record") or id(value) in above or len(above) > _DEEPEST:
-        leaves[path] = _Summary(f"a {name}")
+    elif (
+        kind not in ("sequence", "set", "mapping", "record")
+        or id(value) in ancestor_ids
+        or len(ancestor_ids) > _DEEPEST
+    ):
+        # The value is opaque, part of a cycle or nested too deeply, so only its type is compared.
+        leaves[path] = _Summary(f"a {type_name}")
     else:
         parts = list(parts_of(value))
-        leaves[path] = _Summary(f"a {name}" if kind == "record" else f"a {name} of {len(parts)}")
+        leaves[path] = _Summary(f"a {type_name}" if kind == "record" else f"a {type_name} of {len(parts)}")
         if len(leaves) + len(parts) > _MOST_LEAVES and is_ordered:
             leaves[f"{path} (content)"] = f"the digest {arguments_digest((value,), {})}"
             return
         if kind == "set" or (kind == "sequence" and not is_ordered):
             parts = list(
-                enumerate(sorted((part for _, part in parts), key=lambda part: _order(part, (*above, id(value)))))
+                enumerate(
+                    sorted((part for _, part in parts), key=lambda part: _order(part, (*ancestor_ids, id(value))))
+                )
             )
         for key, part in parts:
             _add(
@@ -61,27 +88,28 @@ def _add(leaves: Leaves, path: str, value: Any, is_ordered: bool, above: tuple[i
                 f"{path}.{key}" if kind == "record" else f"{path}[{key!r}]",
                 part,
                 is_ordered,
-                (*above, id(value)),
+                (*ancestor_ids, id(value)),
             )
 
 
-def _order(value: Any, above: tuple[int, ...]) -> list[tuple[str, str]]:
+def _order(value: Any, ancestor_ids: tuple[int, ...]) -> list[tuple[str, str]]:
+    """Return a sort key that works for any value, to put the items of an unordered container in a fixed order."""
     leaves: Leaves = {}
-    _add(leaves, "", value, False, above)
+    _add(leaves, "", value, False, ancestor_ids)
     return sorted(leaves.items())
 
 
 def _outline_of(leaves: Leaves) -> Leaves:
-    """The root of a value, and the types and sizes of its containers, without their atoms."""
+    """Return only the root leaf and the types and sizes of the containers, without the scalars in them."""
     return {path: text for path, text in leaves.items() if not path or isinstance(text, _Summary)}
 
 
 def first_difference(one: Leaves, other: Leaves) -> str | None:
-    """The first path at which two values differ; None if they are the same."""
+    """Return the first path at which two values differ; None if they are the same."""
     return next((path for path in (*one, *other) if one.get(path) != other.get(path)), None)
 
 
 def shown(leaves: Leaves, path: str) -> str:
-    """A leaf, short enough for a message."""
+    """Return the text of the leaf at `path`, shortened for a message, or `ABSENT` if there is no such leaf."""
     text = leaves.get(path, ABSENT)
     return text if len(text) <= _SHOWN_CHARACTERS else f"{text[: _SHOWN_CHARACTERS - 1]}…"

@@ -1,4 +1,9 @@
-"""Scripted people: who is asked, what they answer, and after how long."""
+"""Scripted people, who answer the approvals and other requests of runs in a test.
+
+A `Person` has a script: a list of answers, each with the requests that it matches and a delay in virtual time. The test
+client runs `People.serve`, which *shows* each open request to the people who are allowed to answer it. Each of them
+then gives the first matching answer. `verify` uses the same scripts, but plays them itself (`script.py`).
+"""
 
 from __future__ import annotations
 
@@ -20,13 +25,23 @@ from osprotocol.protocol.request import Request
 from osprotocol.testing.clock import VirtualClock
 
 _KINDS = {"approve": ("approval",), "reject": ("approval",), "respond": ("input", "attention")}
+"""For each action, the kinds of request that it can answer."""
 _ASKING = ("request.opened", "request.changed", "request.reopened", "request.delegated", "request.escalated")
+"""The events after which a request may have a new revision, or new people who can answer it."""
 Action = Literal["approve", "reject", "respond"]
 
 
 @dataclass(slots=True)
 class _Line:
-    """One line of a person's script."""
+    """One answer in a person's script.
+
+    Attributes:
+        action: the name of the method of `Request` that gives the answer.
+        prompt: a substring or pattern that the request's prompt must contain; None matches any prompt.
+        options: the keyword arguments for that method.
+        after_ms: how long the person takes to answer, in virtual time.
+        left: how many more requests this answer applies to; None for no limit.
+    """
 
     action: Action
     prompt: str | re.Pattern[str] | None
@@ -35,8 +50,10 @@ class _Line:
     left: int | None
 
     def fits(self, request: Request) -> bool:
+        """Return whether this answer applies to a request and is not used up."""
         kinds = _KINDS[self.action]
-        # An interrupt may ask for anything, so only a line that names its prompt votes on it.
+        # A graph's `interrupt()` may ask for anything, so it counts as an approval only for an answer that has a
+        # prompt.
         is_of_kind = counts_as(request, kinds) if self.prompt else request.kind in kinds
         if self.left == 0 or not is_of_kind:
             return False
@@ -132,10 +149,11 @@ class Person:
         return self
 
     def _line_for(self, request: Request) -> _Line | None:
-        found = next((line for line in self._lines if line.fits(request)), None)
-        if found is not None and found.left is not None:
-            found.left -= 1
-        return found
+        """Return the first scripted answer that matches a request, and count one use of it; None if none matches."""
+        answer = next((line for line in self._lines if line.fits(request)), None)
+        if answer is not None and answer.left is not None:
+            answer.left -= 1
+        return answer
 
 
 class People:
@@ -148,8 +166,12 @@ class People:
     def __init__(self, *persons: Person) -> None:
         self._person_by_name = {person.name: person for person in persons}
         self._acting: set[asyncio.Task[None]] = set()
+        """The tasks that are sending an answer."""
         self._answering: list[str] = []
+        """The request id of each answer that is scheduled or being sent. `stuck.py` does not report those requests."""
         self._has_newcomers = False
+        """Whether a person was added since the last call of `_show_open`."""
+        # The number of answers so far, from which the virtual clock learns that something has happened.
         self.moves = 0
 
     def add(self, person: Person) -> Person:
@@ -163,18 +185,18 @@ class People:
 
     @property
     def is_idle(self) -> bool:
-        """Nobody is about to say something now; who still thinks waits for the clock."""
+        """Whether no answer is being sent. An answer that waits for its delay on the clock does not count."""
         return not self._acting
 
     async def serve(self, client: Client, clock: VirtualClock) -> None:
-        """Show every question of a client's runs to those who may answer it, for as long as this is awaited."""
+        """Show each request of a client's runs to the people who may answer it, until this task is cancelled."""
         async for event in client.events():
             if event.type not in _ASKING:
                 continue
             try:
                 _, request = await client.find_request(event.data["requestId"])
             except (RequestNotFoundError, RunNotFoundError):
-                continue  # its run was deleted
+                continue  # The request's run was deleted.
             if request.status == "open":
                 await self._show(client, clock, request)
 
@@ -187,32 +209,35 @@ class People:
 
     async def _show(self, client: Client, clock: VirtualClock, request: Request) -> None:
         for person in list(self._person_by_name.values()):
-            is_known = any((one.id, one.revision) == (request.id, request.revision) for one in person.shown)
-            if is_known or not await is_for(engine_of(client), request, person.name):
+            has_seen = any((seen.id, seen.revision) == (request.id, request.revision) for seen in person.shown)
+            if has_seen or not await is_for(engine_of(client), request, person.name):
                 continue
             person.shown.append(request)
-            line = person._line_for(request)
-            if line is not None:
-                self._answer_later(clock, person, line, request)
+            answer = person._line_for(request)
+            if answer is not None:
+                self._answer_later(clock, person, answer, request)
 
-    def _answer_later(self, clock: VirtualClock, person: Person, line: _Line, request: Request) -> None:
+    def _answer_later(self, clock: VirtualClock, person: Person, answer: _Line, request: Request) -> None:
+        """Send a person's answer after its delay on the virtual clock, or at once if it has none."""
+
         def begin() -> None:
-            task = start_task(self._answer(person, line, request))
+            task = start_task(self._answer(person, answer, request))
             self._acting.add(task)
             task.add_done_callback(self._acting.discard)
 
         self._answering.append(request.id)
-        if line.after_ms:
-            clock.call_at(clock.now() + line.after_ms * US_PER_MS, begin)
+        if answer.after_ms:
+            clock.call_at(clock.now() + answer.after_ms * US_PER_MS, begin)
         else:
             begin()
 
-    async def _answer(self, person: Person, line: _Line, request: Request) -> None:
+    async def _answer(self, person: Person, answer: _Line, request: Request) -> None:
+        """Send an answer, and record it in `person.given`, with the error if it was rejected."""
         error: OSProtocolError | None = None
         try:
-            await getattr(request, line.action)(**line.options, by=person.name)
-        except OSProtocolError as refused:
-            error = refused
-        person.given.append(Given(request, line.action, error))
+            await getattr(request, answer.action)(**answer.options, by=person.name)
+        except OSProtocolError as rejection:
+            error = rejection
+        person.given.append(Given(request, answer.action, error))
         self._answering.remove(request.id)
         self.moves += 1

@@ -1,4 +1,10 @@
-"""Replays the journals of a finished trial. No step runs, so what differs or changes is due to workflow code."""
+"""Replays the journals of a finished trial, to check that workflow code is deterministic and has no effects.
+
+A *trial* is one execution of the verified run (`trials.py`), and `verification.py` calls `check_replays` for the first
+one. No step executes in a replay, so whatever differs or changes is due to workflow code. There is one replay for each
+`Ending`, which records that the code of a run, chapter or attempt returned or raised. Values are compared as `Leaves`,
+which are strings by path (`leaves.py`).
+"""
 
 from __future__ import annotations
 
@@ -23,63 +29,88 @@ _REPEATS = "Every replay does that again; move it into a step."
 
 
 class _Replayed(ReplayCheck, Placed):
-    """Code that has ended once is run again, on its journal."""
+    """A replay, without effects, of the events that led to one ending. Await `finish`, then read the attributes.
+
+    `ReplayCheck` replays and sets `difference`, and `Placed` records the user's line for each position.
+
+    Attributes:
+        ended_with: what the code returned or raised; None if it did not reach its end.
+    """
 
     def __init__(self, trial: Trial, ending: Ending) -> None:
         state = ending.state
-        events = [one for one in trial.events[state.key] if one.number >= state.chapter]
-        ends = {*SET_ASIDE_EVENTS, CONTINUED}
-        later = (at for at, event in enumerate(events) if event.number > state.event and event.type in ends)
-        super().__init__(trial.engine.worker, ending.workflow, state, events[: next(later, None)])
+        events = [event for event in trial.events[state.key] if event.number >= state.chapter]
+        # Cut the journal where a later retry or chapter begins, because those events belong to another pass.
+        boundary_types = {*SET_ASIDE_EVENTS, CONTINUED}
+        boundary_indexes = (
+            index for index, event in enumerate(events) if event.number > state.event and event.type in boundary_types
+        )
+        super().__init__(trial.engine.worker, ending.workflow, state, events[: next(boundary_indexes, None)])
         self.places = {}
         self.ended_with: Leaves | None = None
 
     def pump(self) -> None:
-        if not (self.scheduler.busy and self.cursor.is_over):  # else hosted code is on its way to its end
+        """Deliver the next recorded outcome, but do not end the replay while hosted code is still finishing."""
+        # With the journal replayed, any work that is still in flight is hosted code on its way to its end.
+        if not (self.scheduler.busy and self.cursor.is_over):
             super().pump()
 
     def has_ended(self, error: BaseException | None, result: Any) -> None:
+        """Record the outcome of the code, unless the replay itself has unwound it."""
         if not self.claim.is_over:
             self.ended_with = outcome_of(error, result)
         super().has_ended(error, result)
 
 
 async def check_replays(trial: Trial, variables: Variables, probe: Callable[[], Awaitable[Leaves]]) -> str | None:
-    """What is wrong with the workflow code of a trial's runs; None if nothing is."""
+    """Replay a trial's runs, and return the first problem in their workflow code; None if there is none.
+
+    A replay must not change a global variable, change what the probe sees, or differ from the first pass.
+
+    Args:
+        trial: the finished trial, whose engine is still open.
+        variables: the global variables that the trial's code uses.
+        probe: returns the side effects that the user's probe sees.
+    """
     for ending in trial.notes.endings:
-        contents, world, again = {one: one.content() for one in variables}, await probe(), await probe()
+        # Probe twice: if the two results differ, the probe varies by itself and proves nothing.
+        contents, probe_before, probe_repeated = (
+            {variable: variable.content() for variable in variables},
+            await probe(),
+            await probe(),
+        )
         problem = await _difference(trial, ending)
-        changed = next((one for one, content in contents.items() if one.differs_from(content)), None)
+        changed = next((variable for variable, content in contents.items() if variable.differs_from(content)), None)
         if changed is not None:
             content = changed.content()
-            place = await _line_where(trial, ending, partial(changed.differs_from, content))
-            return f"{place}: workflow code changes {changed.name!r}. {_REPEATS}"
-        after = await probe()
-        path = first_difference(world, after) if world == again else None
+            location = await _line_where(trial, ending, partial(changed.differs_from, content))
+            return f"{location}: workflow code changes {changed.name!r}. {_REPEATS}"
+        probe_after = await probe()
+        path = first_difference(probe_before, probe_after) if probe_before == probe_repeated else None
         if path is not None:
-            place = defined_at(ending.workflow.function)
-            change = f"probe(){path} went from {shown(world, path)} to {shown(after, path)}"
-            return f"{place}: workflow code has an effect: in a replay without any step, {change}. {_REPEATS}"
+            location = defined_at(ending.workflow.function)
+            change = f"probe(){path} went from {shown(probe_before, path)} to {shown(probe_after, path)}"
+            return f"{location}: workflow code has an effect: in a replay without any step, {change}. {_REPEATS}"
         if problem is not None:
             return f"{problem}. {_VARIES}"
     return await _check_without_variables(trial, variables)
 
 
 async def _check_without_variables(trial: Trial, variables: Variables) -> str | None:
-    """Replay as a new process does, which has nothing that steps have put into global variables."""
-    passed = variables.from_step_to_workflow()
-    contents = {one: one.content() for one in passed}
-    for ending in trial.notes.endings if passed else ():
-        restore({one: one.first for one in passed})
+    """Replay as a new process would, without what steps have put into global variables. Return a problem or None."""
+    shared_variables = variables.from_step_to_workflow()
+    contents = {variable: variable.content() for variable in shared_variables}
+    for ending in trial.notes.endings if shared_variables else ():
+        restore({variable: variable.first for variable in shared_variables})
         problem = await _difference(trial, ending)
         if problem is not None:
-            return f"{problem}. {variables.describe(passed, in_workflow=True)}"
+            return f"{problem}. {variables.describe(shared_variables, in_workflow=True)}"
     restore(contents)
     return None
 
 
 async def _difference(trial: Trial, ending: Ending) -> str | None:
-    """How a replay differs from the first pass."""
+    """Replay up to one ending, and return a message on how that differs from the first pass; None if it does not."""
     replayed, name = _Replayed(trial, ending), ending.workflow.name
     await replayed.finish()
     if replayed.difference is not None:
@@ -89,28 +120,32 @@ async def _difference(trial: Trial, ending: Ending) -> str | None:
     path = first_difference(ending.outcome, replayed.ended_with)
     if path is None:
         return None
-    place = await _line_where(trial, ending, lambda: False)
-    first, again = shown(ending.outcome, path), shown(replayed.ended_with, path)
-    return f"{place}: the result{path} of {name} is {first}, but {again} in a replay"
+    # A condition that never holds yields the last line executed, which is where the code returned or raised.
+    location = await _line_where(trial, ending, lambda: False)
+    original_text, replayed_text = shown(ending.outcome, path), shown(replayed.ended_with, path)
+    return f"{location}: the result{path} of {name} is {original_text}, but {replayed_text} in a replay"
 
 
 async def _line_where(trial: Trial, ending: Ending, has_happened: Callable[[], bool]) -> str:
-    """Replay once more: the line of workflow code after which something has happened, else the last one."""
-    place, is_found = defined_at(ending.workflow.function), False
+    """Replay with a tracer, and return the ``file:line`` of workflow code that made `has_happened()` true.
+
+    If the condition never becomes true, return the last line that was executed.
+    """
+    location, is_found = defined_at(ending.workflow.function), False
 
     def trace(frame: FrameType, event: str, _: Any) -> Any:
-        nonlocal place, is_found
+        nonlocal location, is_found
         if is_found or not is_written_by_user(frame.f_code) or not isinstance(running.get(), OwnCode):
             return None
         is_found = has_happened()
         if event == "line" and not is_found:
-            place = f"{frame.f_code.co_filename}:{frame.f_lineno}"
+            location = f"{frame.f_code.co_filename}:{frame.f_lineno}"
         return trace
 
-    before = sys.gettrace()
+    previous_tracer = sys.gettrace()
     sys.settrace(trace)
     try:
         await _Replayed(trial, ending).finish()
     finally:
-        sys.settrace(before)
-    return place
+        sys.settrace(previous_tracer)
+    return location

@@ -1,4 +1,13 @@
-"""What people and other systems say to a run that is verified, and when. Each trial has a fresh copy."""
+"""Plays the scripted people and messages for one trial of `verify`.
+
+A *trial* is one execution of the verified run (`trials.py`), and each gets a fresh `Script`. To keep trials repeatable,
+nothing here runs in the background. Whenever the runs are waiting, the trial calls `Script.act` to send one answer or
+message. If nothing is due, it moves the clock to `Script.next_at` or to the next timer. If there is neither,
+`Script.why_open` explains why the run is stuck.
+
+A run that waits for a message has an open request with a `topic`, which is the JSON of ``[name, key]``. Requests to
+people have no topic.
+"""
 
 from __future__ import annotations
 
@@ -41,56 +50,67 @@ class Message:
     after: float | timedelta = 0
 
     def __post_init__(self) -> None:
+        # Both calls only validate, so that a mistake raises where the message is written.
         message_of(self.name, self.value, self.key or "", None, None)
         span_ms(self.after, "Message.after")
 
 
 class Script:
-    """The people and messages of one trial. They live outside of the process, so a crash does nothing to them.
+    """The people and messages of one trial. They stand for the outside world, so a crash does not affect them.
 
     Attributes:
         persons: copies of the scripted people.
-        unsent: the messages that are left, each with the instant from which it is sent.
+        unsent: the messages that have not been sent, each with the earliest instant for sending it, in that order.
+        _answers: the scheduled answers, as a heap of (due time, sequence number, function that sends the answer).
     """
 
     def __init__(self, people: People, messages: Sequence[Message], now: int) -> None:
         self.persons = [_copy_of(person) for person in people._person_by_name.values()]
-        timed = [(now + (span_ms(one.after, "Message.after") or 0) * US_PER_MS, one) for one in messages]
+        timed = [(now + (span_ms(message.after, "Message.after") or 0) * US_PER_MS, message) for message in messages]
         self.unsent = sorted(timed, key=lambda pair: pair[0])
         self._answers: list[tuple[int, int, Callable[[Client], Awaitable[None]]]] = []
         self._numbers = itertools.count()
 
     def next_at(self, now: int) -> int | None:
-        """When somebody says something next."""
+        """Return the next instant after `now` at which an answer or message becomes due; None if there is none."""
         instants = [answer[0] for answer in self._answers] + [at for at, _ in self.unsent]
         return min((at for at in instants if at > now), default=None)
 
     def why_open(self, request: RequestState) -> str:
-        """What to tell of a request that nothing in the script closes."""
+        """Return the error text for a request that nothing in the script closes, with advice on what to add."""
         if request.kind == "attention":
             return f"the run needs attention: {request.prompt}"
-        waits = f"the run waits for the {request.kind} {request.prompt!r}"
+        problem = f"the run waits for the {request.kind} {request.prompt!r}"
         if request.topic is not None:
             advice = f"testing.Verifier(messages=[testing.Message({request.prompt.removesuffix(SUFFIX)!r}, ...)])"
-            return f"{waits}, and nobody sends one that fits its key and type. Use {advice}."
-        errors = [one.error for person in self.persons for one in person.given if one.request.id == request.id]
-        refused = "".join(f" An answer was rejected: {error}." for error in errors if error is not None)
+            return f"{problem}, and nobody sends one that fits its key and type. Use {advice}."
+        errors = [answer.error for person in self.persons for answer in person.given if answer.request.id == request.id]
+        rejections = "".join(f" An answer was rejected: {error}." for error in errors if error is not None)
         verb = "approve()" if request.kind == "approval" else "respond(...)"
         advice = f"testing.Verifier(people=testing.People(testing.Person(NAME).{verb}))"
-        return f"{waits}, which nobody gives.{refused} Use {advice}."
+        return f"{problem}, which nobody gives.{rejections} Use {advice}."
 
     async def act(self, client: Client, now: int, requests: Sequence[RequestState]) -> bool:
-        """Say the one thing that is next, if one is due; whether there was one."""
+        """Send at most one due message or answer, messages first, and return whether one was sent.
+
+        Args:
+            client: the client of the trial's current process.
+            now: the virtual time.
+            requests: the open requests of all the trial's runs. Those for people are first shown to the people.
+        """
         for request in requests:
             if request.topic is None:
                 await self._show(client, now, request)
-        waits = [decode(request.topic) for request in requests if request.topic is not None]
-        for number, (at, message) in enumerate(self.unsent):
-            fitting = (wait for wait in waits if wait[0].removesuffix(SUFFIX) == message.name)
-            name, key = (message.name, message.key) if message.key else next(fitting, ("", None))
+        topics = [decode(request.topic) for request in requests if request.topic is not None]
+        for index, (at, message) in enumerate(self.unsent):
+            # A message without a key takes the name and key of the first matching wait, and stays unsent while there is
+            # none. The name of a wait for a call ends in `SUFFIX`.
+            matching_topics = (topic for topic in topics if topic[0].removesuffix(SUFFIX) == message.name)
+            name, key = (message.name, message.key) if message.key else next(matching_topics, ("", None))
             if at <= now and key is not None:
-                del self.unsent[number]
+                del self.unsent[index]
                 await engine_of(client).send(
+                    # The message has no id and no sender. Its name is replaced after validation, to add any suffix.
                     message_of(message.name, message.value, key, None, None)._replace(name=name)
                 )
                 return True
@@ -101,29 +121,36 @@ class Script:
 
     async def _show(self, client: Client, now: int, state: RequestState) -> None:
         for person in self.persons:
-            if any((one.id, one.revision) == (state.id, state.revision) for one in person.shown):
+            if any((seen.id, seen.revision) == (state.id, state.revision) for seen in person.shown):
                 continue
             _, request = await client.find_request(state.id)
             if await is_for(engine_of(client), request, person.name):
                 person.shown.append(request)
-                line = person._line_for(request)
-                if line is not None:
-                    answer: Callable[[Client], Awaitable[None]] = partial(_answer, person, line, len(person.shown) - 1)
-                    heapq.heappush(self._answers, (now + line.after_ms * US_PER_MS, next(self._numbers), answer))
+                scripted_answer = person._line_for(request)
+                if scripted_answer is not None:
+                    send_answer: Callable[[Client], Awaitable[None]] = partial(
+                        _answer, person, scripted_answer, len(person.shown) - 1
+                    )
+                    heapq.heappush(
+                        self._answers, (now + scripted_answer.after_ms * US_PER_MS, next(self._numbers), send_answer)
+                    )
 
 
 def _copy_of(person: Person) -> Person:
+    """Return a person with the same script, whose answers are used up independently of the original's."""
     copy = Person(person.name)
-    copy._lines = [replace(line) for line in person._lines]
+    copy._lines = [replace(answer) for answer in person._lines]
     return copy
 
 
-async def _answer(person: Person, line: _Line, number: int, client: Client) -> None:
-    shown = person.shown[number]
-    execution = await client.get(shown.run_id)
+async def _answer(person: Person, answer: _Line, index: int, client: Client) -> None:
+    """Answer the request `person.shown[index]` through `client`, and record the answer in `person.given`."""
+    request = person.shown[index]
+    execution = await client.get(request.run_id)
     error: OSProtocolError | None = None
     try:
-        await getattr(execution._responder.bind(shown), line.action)(**line.options, by=person.name)
-    except OSProtocolError as refused:
-        error = refused
-    person.given.append(Given(shown, line.action, error))
+        # The request is bound to the current client, because the client that showed it may have crashed since.
+        await getattr(execution._responder.bind(request), answer.action)(**answer.options, by=person.name)
+    except OSProtocolError as rejection:
+        error = rejection
+    person.given.append(Given(request, answer.action, error))

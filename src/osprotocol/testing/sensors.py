@@ -1,4 +1,10 @@
-"""Notices workflow code that asks for the time or for chance, or has an effect outside of the process."""
+"""Detects workflow code that reads the time, uses randomness, or has an effect outside the process.
+
+Such code behaves differently in a replay, or repeats its effect, so `verify` (`verification.py`) runs its first trial
+inside `sensing`. Two hooks observe the code without patching anything. A profile function (`sys.setprofile`) sees calls
+of C functions such as `time.time`, and an audit hook (`sys.addaudithook`) sees file, socket and process operations.
+Both act only while `running` holds an `OwnCode`, which means a workflow's own code outside its steps.
+"""
 
 from __future__ import annotations
 
@@ -31,40 +37,54 @@ _FUNCTIONS: dict[Any, tuple[str, str]] = {
     os.urandom: ("calls os.urandom()", _CHANCE),
     print: ("calls print()", "use ctx.log(), or move it into a step"),
 }
+"""For each forbidden C function, the description of the call and the advice for the message."""
 _GENERATOR = random.random.__self__  # type: ignore[attr-defined]
+"""The hidden `Random` instance behind the functions of the module `random`."""
 _WRITING = os.O_WRONLY | os.O_RDWR | os.O_APPEND | os.O_CREAT
 _EFFECTS = frozenset((
     "os.chmod", "os.link", "os.mkdir", "os.posix_spawn", "os.remove", "os.rename", "os.rmdir", "os.symlink",
     "os.system", "os.truncate", "socket.connect", "socket.sendto", "sqlite3.connect", "subprocess.Popen",
 ))  # fmt: skip
+"""The audit events that stand for an effect outside the process."""
 _HARMLESS = (
     *(PYTHON + name for name in ("logging", "warnings", "_py_warnings", "asyncio", "importlib")),
     "<frozen importlib",
 )
+"""Path prefixes of the standard modules that may read the time or write files on behalf of workflow code."""
 _LOGGERS = ("loguru", "structlog", "opentelemetry", "logfire", "sentry_sdk")
+"""The logging and tracing packages, whose calls are not reported either."""
 _CONVERTING = tuple(OURS + name for name in ("_values", f"_definition{os.sep}parameters", f"_text{os.sep}titles"))
-"""Validators and defaults of the user's types are called from there."""
+"""Path prefixes of the osprotocol code that calls validators and default factories of the user's types.
+
+What those functions do is not reported.
+"""
 
 _found: ContextVar[list[str] | None] = ContextVar("osprotocol_sensed", default=None)
+"""The list of the enclosing `sensing` block; None outside such a block."""
 _thread = threading.local()
+"""Per thread: `blocks` counts the active `sensing` blocks, and `before` is the profile function to restore."""
 
 
 @contextmanager
 def sensing() -> Iterator[list[str]]:
-    """What the workflow code of a client that opens in this block does and must not, as sentences."""
+    """Yield a list that collects a message for each forbidden action of workflow code.
+
+    Only the runs of clients that are opened inside the ``with`` block are observed.
+    """
     _listen()
-    found: list[str] = []
-    token = _found.set(found)
+    violations: list[str] = []
+    token = _found.set(violations)
     _thread.blocks = getattr(_thread, "blocks", 0) + 1
     if _thread.blocks == 1:
         _thread.before = sys.getprofile()
         sys.setprofile(_on_call)
     try:
-        yield found
+        yield violations
     finally:
         _thread.blocks -= 1
         if not _thread.blocks:
-            if isinstance(_thread.before, cProfile.Profile):  # before Python 3.12; it cannot be called
+            # Before Python 3.12, cProfile installs itself as a profile object that is not callable.
+            if isinstance(_thread.before, cProfile.Profile):
                 _thread.before.enable()
             else:
                 sys.setprofile(_thread.before)
@@ -73,10 +93,11 @@ def sensing() -> Iterator[list[str]]:
 
 @cache
 def _listen() -> None:
-    sys.addaudithook(_on_audit)  # cannot be removed, so there is only one
+    sys.addaudithook(_on_audit)  # An audit hook cannot be removed, so `cache` ensures that it is added only once.
 
 
 def _on_call(frame: FrameType, event: str, function: Any) -> None:
+    """Report a forbidden call of a C function. Python calls this profile function with the caller's frame."""
     if event == "c_call" and type(running.get()) is OwnCode:
         owner, name = getattr(function, "__self__", None), function.__name__
         if isinstance(owner, ModuleType):
@@ -84,6 +105,7 @@ def _on_call(frame: FrameType, event: str, function: Any) -> None:
                 _note(frame, *_FUNCTIONS[function])
         elif name in ("now", "utcnow", "today") and isinstance(owner, type) and issubclass(owner, date):
             _note(frame, f"calls {owner.__name__}.{name}()", _TIME)
+        # `Random()` without a seed calls the C method `seed` from `Random.seed(a=None)`, which seeds from the system.
         elif owner is _GENERATOR or (
             name == "seed" and isinstance(owner, random.Random) and frame.f_locals.get("a", 0) is None
         ):
@@ -93,17 +115,29 @@ def _on_call(frame: FrameType, event: str, function: Any) -> None:
 
 
 def _on_audit(event: str, arguments: tuple[Any, ...]) -> None:
+    """Report an audit event that is an effect of workflow code."""
     if event == "open":
+        # The arguments of "open" are the path, the mode and the flags.
         if isinstance(arguments[2], int) and arguments[2] & _WRITING and type(running.get()) is OwnCode:
             _note(sys._getframe(1), f"writes to the file {arguments[0]}", _EFFECT, is_effect=True)
     elif event in _EFFECTS and type(running.get()) is OwnCode:
         _note(sys._getframe(1), f"has an effect ({event})", _EFFECT, is_effect=True)
 
 
-def _note(frame: FrameType | None, what: str, advice: str, *, is_effect: bool = False) -> None:
-    """Note it for the user's line that led to it. A library may ask for time and chance for reasons of its own."""
-    found, place = _found.get(), None
-    if found is None or hosting.get() is not None:
+def _note(frame: FrameType | None, action: str, advice: str, *, is_effect: bool = False) -> None:
+    """Report an action at the innermost line of the user's code that led to it, unless the action is allowed.
+
+    An action is allowed in hosted code, and below logging, imports, asyncio or the conversion of values. A library may
+    also read the time or use randomness for its own purposes, but its effects are reported.
+
+    Args:
+        frame: the innermost frame. The stack is searched outward from it, up to osprotocol's own code.
+        action: what the code does, such as ``calls time.time()``.
+        advice: what to do instead.
+        is_effect: whether the action is an effect outside the process.
+    """
+    violations, location = _found.get(), None
+    if violations is None or hosting.get() is not None:
         return
     while frame is not None:
         file, module = frame.f_code.co_filename, str(frame.f_globals.get("__name__"))
@@ -112,13 +146,17 @@ def _note(frame: FrameType | None, what: str, advice: str, *, is_effect: bool = 
             return
         if owner == "ours":
             break
-        if place is None and is_written_by_user(frame.f_code):
-            place = f"{file}:{frame.f_lineno}"
-        elif place is None and owner == "library" and not is_effect:
+        if location is None and is_written_by_user(frame.f_code):
+            location = f"{file}:{frame.f_lineno}"
+        elif location is None and owner == "library" and not is_effect:
             return
-        elif place is None and owner == "python" and not is_effect:
-            what = f"calls {module}.{frame.f_code.co_name}()"
+        elif location is None and owner == "python" and not is_effect:
+            # Name the standard function that the user called, such as `uuid.uuid4()`, instead of the C function below
+            # it.
+            action = f"calls {module}.{frame.f_code.co_name}()"
         frame = frame.f_back
-    if place is not None:
-        again = "Every replay does that again" if advice not in (_TIME, _CHANCE) else "A replay gets another value"
-        found.append(f"{place}: workflow code {what}. {again}; {advice}.")
+    if location is not None:
+        consequence = (
+            "Every replay does that again" if advice not in (_TIME, _CHANCE) else "A replay gets another value"
+        )
+        violations.append(f"{location}: workflow code {action}. {consequence}; {advice}.")

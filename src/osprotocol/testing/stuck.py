@@ -1,4 +1,9 @@
-"""A test that awaits a run which needs attention fails with the reason, unless somebody is going to answer."""
+"""Fails a test that awaits a run which needs attention, instead of letting the test hang.
+
+Such a run waits for a person, so ``await execution.result`` would never return. The wait gets an `AssertionError` with
+the request's prompt, unless a scripted person is about to answer. If another task of the test might answer, the error
+comes later. `VirtualClient.open` registers `Awaited.add` with the engine, and runs `Awaited.watch` as a task.
+"""
 
 from __future__ import annotations
 
@@ -16,9 +21,11 @@ from osprotocol.testing.places import is_written_by_user
 
 _LOOK_S = 0.25
 _PATIENCE_S = 2.0
+"""How long, in real time, an attention request may stay unanswered before the wait fails."""
 _PATIENCE_WITH_OTHERS_S = 20.0
-"""While another task of the test is at something, which may be to answer."""
+"""The same timeout while another task of the test is busy, and so might answer."""
 _ONLY_WAITING = frozenset(("wait_for", "wait", "_wait", "__aexit__", "_wait_for_update"))
+"""Functions of asyncio and of `_client/attend.py` in which a task only waits for other tasks or for a run."""
 
 
 class Awaited:
@@ -29,24 +36,31 @@ class Awaited:
         self._stopwatch = Stopwatch()
         self._waits: dict[asyncio.Future[None], Execution[Any]] = {}
         self._since: dict[tuple[str, int], float] = {}
+        """When each unanswered attention request was first seen, in seconds of the stopwatch, by its id and
+        revision."""
 
     def add(self, execution: Execution[Any], ended: asyncio.Future[None]) -> None:
-        """Somebody waits for a run to end."""
+        """Register a wait for a run. `ended` is the future that the waiter awaits."""
         self._waits[ended] = execution
 
     async def watch(self) -> None:
-        """Fail the waits for runs that need attention, for as long as this is awaited."""
+        """Poll the awaited runs, and fail the waits for those that need attention, until this task is cancelled."""
         while True:
             await asyncio.sleep(_LOOK_S)
             self._waits = {ended: execution for ended, execution in self._waits.items() if not ended.done()}
-            before, self._since = self._since, {}
+            # Rebuild the times at each poll, so that requests which are no longer open are forgotten.
+            previous_since, self._since = self._since, {}
             for ended, execution in list(self._waits.items()):
-                with suppress(OSProtocolError):  # it was deleted: whoever waits is told that
-                    await self._look(execution, ended, before)
+                with suppress(OSProtocolError):  # The run was deleted, which the waiter learns by itself.
+                    await self._look(execution, ended, previous_since)
 
     async def _look(
-        self, execution: Execution[Any], ended: asyncio.Future[None], before: dict[tuple[str, int], float]
+        self, execution: Execution[Any], ended: asyncio.Future[None], previous_since: dict[tuple[str, int], float]
     ) -> None:
+        """Fail one wait if its run has an attention request that has been unanswered for too long.
+
+        `previous_since` is the value of `_since` from the previous poll.
+        """
         if execution.status != "awaiting":
             return
         engine, now = engine_of(execution), self._stopwatch.read()
@@ -54,26 +68,35 @@ class Awaited:
             if request.kind != "attention" or request.id in self._people._answering:
                 continue
             key = request.id, request.revision
-            waited_s = now - self._since.setdefault(key, before.get(key, now))
+            waited_s = now - self._since.setdefault(key, previous_since.get(key, now))
             if (
                 waited_s >= _PATIENCE_S
                 and not ended.done()
                 and (waited_s >= _PATIENCE_WITH_OTHERS_S or not any(map(_may_answer, asyncio.all_tasks())))
             ):
-                told = f"run {request.run_id} of workflow {request.workflow!r} needs attention, and nobody answers"
-                ended.set_exception(AssertionError(f"{told}: {request.prompt}"))
+                problem = f"run {request.run_id} of workflow {request.workflow!r} needs attention, and nobody answers"
+                ended.set_exception(AssertionError(f"{problem}: {request.prompt}"))
 
 
 def _may_answer(task: asyncio.Task[Any]) -> bool:
-    """Whether a task executes code of the test, and waits for something else than a run or other tasks."""
+    """Guess whether a task belongs to the test and might still answer a request.
+
+    It might if it is in the user's code and waits for something other than a run or other tasks. For example, a task in
+    ``asyncio.sleep(1)`` might answer, but one in ``await execution.result`` cannot. A wrong True delays the test's
+    failure, and a wrong False fails the test after the shorter timeout. `_guest_time.py` also uses this, to decide
+    whether time may skip.
+    """
     frames, awaited = [], cast(Any, task.get_coro())
+    # Follow the chain of awaits. The last frame is the innermost coroutine, and `awaited` is what that one awaits.
     while (frame := getattr(awaited, "cr_frame", None)) is not None:
         frames.append(frame)
         awaited = getattr(awaited, "cr_await", None)
     if not any(is_written_by_user(frame.f_code) for frame in frames):
         return False
+    # `Execution._finished` waits for a run. With a timeout, the task will continue even if the run does not.
     if frames[-1].f_code.co_name == "_finished":
         return bool(frames[-1].f_locals.get("has_timeout"))
+    # `_fut_waiter` is the future that blocks a task, and the future of `asyncio.gather` has `_children`.
     waiter = getattr(task, "_fut_waiter", None)
     is_for_tasks = isinstance(waiter, asyncio.Task) or hasattr(waiter, "_children")
     is_for_run = type(awaited).__name__ == "coroutine_wrapper"  # `await execution.result`

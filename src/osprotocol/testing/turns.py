@@ -1,4 +1,10 @@
-"""`Turns`: the threads of steps run one at a time, and only while the test's thread waits."""
+"""Runs the sync code of steps one call at a time, and only while the test's thread waits.
+
+In a Django test, steps borrow the test's database connections, so that they see its uncommitted data
+(`django/testing.py`). Only one thread may use those connections at a time, and that thread has the *turn*.
+`blocking.py` creates `Turns`, enters `opened` during each call of the test client, and calls `cancel` and `remove` when
+the client closes.
+"""
 
 from __future__ import annotations
 
@@ -12,13 +18,14 @@ from osprotocol._foundation.tasks import start_task
 
 
 class Turns:
-    """Takes over `run_in_executor` of the running loop, which sync steps, the async ORM and `to_thread` all use.
+    """Replaces `run_in_executor` of the running loop, which sync steps, the async ORM and `to_thread` all use.
 
     Args:
-        lent: entered in the thread around each call.
+        lent: returns a context manager that lends the connections. It is entered in the executor's thread around each
+            call.
 
     Attributes:
-        thread: the thread that has the turn.
+        thread: the id of the thread that has the turn; None if no call is executing.
     """
 
     def __init__(self, lent: Callable[[], AbstractContextManager[None]]) -> None:
@@ -34,12 +41,12 @@ class Turns:
 
     @property
     def is_idle(self) -> bool:
-        """Whether no call executes or waits."""
+        """Whether no call is executing or waiting for its turn."""
         return not self._calls
 
     @contextmanager
     def opened(self) -> Iterator[None]:
-        """Let calls begin."""
+        """Allow queued calls to begin during a ``with`` block. Several such blocks may overlap."""
         self._openers += 1
         self._is_open.set()
         try:
@@ -51,7 +58,7 @@ class Turns:
 
     @asynccontextmanager
     async def yielded(self) -> AsyncIterator[None]:
-        """Let others have the turn, while the thread that has it waits for them."""
+        """Give up the turn for an ``async with`` block, in which the thread that has it waits for other steps."""
         thread = self.thread
         self._turn.release()
         try:
@@ -61,16 +68,18 @@ class Turns:
             self.thread = thread
 
     def cancel(self) -> None:
-        """Drop the calls that have not begun."""
+        """Cancel all calls. A call that has already begun still runs to its end."""
         for call in self._calls:
             call.cancel()
 
     def remove(self) -> None:
-        """Give `run_in_executor` back."""
+        """Restore the loop's own `run_in_executor`."""
         del vars(self._loop)["run_in_executor"]
 
     def _queue(self, executor: Any, function: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
-        if type(executor).__name__ == "CurrentThreadExecutor":  # asgiref calls back into the thread that has the turn
+        """Replace `run_in_executor`: queue a call for its turn, and return a future of its result."""
+        # asgiref uses this executor to call back into the thread that already has the turn, so queueing would deadlock.
+        if type(executor).__name__ == "CurrentThreadExecutor":
             return self._run_in_executor(executor, function, *args)
 
         def call() -> Any:
@@ -87,6 +96,7 @@ class Turns:
         return task
 
     async def _in_turn(self, executor: Any, call: Callable[[], Any]) -> Any:
+        """Wait for the turn and for an `opened` block, then execute `call` and keep the turn until it has returned."""
         async with self._turn:
             await self._is_open.wait()
             running = self._run_in_executor(executor, call)
@@ -94,4 +104,4 @@ class Turns:
                 return await asyncio.shield(running)
             finally:
                 if not running.done():
-                    await asyncio.wait([running])  # a thread cannot be cancelled
+                    await asyncio.wait([running])  # A thread cannot be cancelled, so keep the turn until it ends.

@@ -1,4 +1,8 @@
-"""`verify`: does a workflow give the same result when it is replayed, parked, or crashes at any commit?"""
+"""The public `verify` and `Verifier`, which check that a workflow survives replays, parking and crashes.
+
+This module validates the settings and reports the outcome. `verification.py` does the work: it executes the workflow
+many times, and compares each execution with an uninterrupted one.
+"""
 
 from __future__ import annotations
 
@@ -52,20 +56,23 @@ class Verifier:
 
     async def verify(self, workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Like `testing.verify`, with these settings."""
+        # pytest omits frames with this variable from its tracebacks.
         __tracebackhide__ = True
-        from osprotocol.testing.verification import Verification  # loads the engine
+        from osprotocol.testing.verification import Verification  # Imported here because it loads the engine.
 
         if not isinstance(workflow, Workflow):
             raise InvalidOptionError("verify", f"needs a function with @workflow, not {workflow!r:.60}")
         run = workflow.make_run(workflow, args, kwargs)
         with tempfile.TemporaryDirectory(prefix="osprotocol-test-") as folder:
-            straight = await Verification(self._settings, run, Path(folder)).check()
-        for copy in straight.script.persons:
-            self._settings.people[copy.name].shown += copy.shown
-            self._settings.people[copy.name].given += copy.given
-        if straight.error is not None:
-            raise straight.error
-        result: R = straight.result
+            first_trial = await Verification(self._settings, run, Path(folder)).check()
+        # Each execution used copies of the people. Show the test what they saw and answered in the first, uninterrupted
+        # one.
+        for person_copy in first_trial.script.persons:
+            self._settings.people[person_copy.name].shown += person_copy.shown
+            self._settings.people[person_copy.name].given += person_copy.given
+        if first_trial.error is not None:
+            raise first_trial.error
+        result: R = first_trial.result
         return result
 
 
@@ -89,7 +96,7 @@ async def verify(workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs)
 def _check_scripts(people: object, messages: object) -> None:
     if not isinstance(people, People | None):
         raise InvalidOptionError("Verifier.people", f"must be testing.People(...), not {people!r:.60}")
-    if not isinstance(messages, Sequence) or not all(isinstance(one, Message) for one in messages):
+    if not isinstance(messages, Sequence) or not all(isinstance(message, Message) for message in messages):
         raise InvalidOptionError("Verifier.messages", f"must be a list of testing.Message(...), not {messages!r:.60}")
 
 
@@ -98,9 +105,11 @@ def _check_functions(stand_ins: object, reset: object, probe: object) -> None:
         raise InvalidOptionError(
             "Verifier.stand_ins", f"must be a dict such as {{step: function}}, not {stand_ins!r:.60}"
         )
-    for one in (*stand_ins, *stand_ins.values()):
-        if not callable(one) or isinstance(one, Workflow):
-            raise InvalidOptionError("Verifier.stand_ins", f"must map steps to functions; {one!r:.60} is neither")
+    for step_or_stand_in in (*stand_ins, *stand_ins.values()):
+        if not callable(step_or_stand_in) or isinstance(step_or_stand_in, Workflow):
+            raise InvalidOptionError(
+                "Verifier.stand_ins", f"must map steps to functions; {step_or_stand_in!r:.60} is neither"
+            )
     for name, function in (("reset", reset), ("probe", probe)):
         if function is not None and not callable(function):
             raise InvalidOptionError(f"Verifier.{name}", f"must be a function without arguments, not {function!r:.60}")
