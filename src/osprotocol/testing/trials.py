@@ -1,4 +1,13 @@
-"""A trial: one run from its start to its end on a database and a clock of its own, perhaps parked or crashed."""
+"""Executes one *trial* of `verify`: one run from start to end, on its own database and clock.
+
+`verification.py` creates many trials and compares them. A `Plan` says whether the run is left alone, parked at every
+wait, or crashed once. `Trial._follow` drives the run: it waits until nothing moves, and then sends one scripted answer
+or message (`script.py`) or moves the clock. `watching.py` records the steps in the trial's `Notes`.
+
+A *process* here is one engine, and a crash has two phases. First the process is *frozen*: its commits fail and nobody
+is notified, but the running steps finish, so that their effects happen without being recorded. Then `_restart` drops
+the engine and opens a new one on the same database.
+"""
 
 from __future__ import annotations
 
@@ -38,17 +47,24 @@ from osprotocol.testing.watching import Notes, Watched, defined_at
 from osprotocol.workflow import Workflow
 
 _CALM_ROUNDS = 20
+"""How many iterations of the event loop in a row must be quiet before the runs count as waiting."""
 _LOOK_S = 0.001
 _MOST_COMMITS = 5_000
+"""A run that has not ended after this many commits is reported as endless."""
 _LEAST_REAL_S = 0.25
-"""A timer ends while a step runs only after so much real time, however busy the machine is."""
+"""The least real time before a timer fires while a step runs, so that a busy machine causes no timeout."""
 
 
 class Point(NamedTuple):
-    """A commit, known by an event in it: which events share a commit varies from run to run.
+    """A commit at which a trial can crash, identified by one of its events.
+
+    Commits cannot simply be numbered, because which events share a commit varies from trial to trial.
 
     Attributes:
-        number: how many such events the run had before.
+        spot: the run and position of the event.
+        type: the type of the event, such as ``step.completed``.
+        name: the name in the event, such as that of the step.
+        number: how many earlier events had the same spot, type and name.
     """
 
     spot: Spot
@@ -61,13 +77,15 @@ class Point(NamedTuple):
 
 
 class Plan(NamedTuple):
-    """What is done to the run of a trial.
+    """The disturbance that a trial applies to its run. The default is none, which makes a *straight* run.
 
     Attributes:
-        crash_at: the commit that the process does not live to make.
-        loses_variables: the crash loses what steps have put into global variables.
-        only_repeats: see `Notes`.
-        cut: the checkpoint that is the last thing the process stores. Only its step is executed again.
+        is_parked: the run is parked at every wait, so that each wait causes a replay.
+        crash_at: the process crashes instead of making this commit; None for no such crash.
+        loses_variables: the crash also resets the global variables through which steps pass state.
+        only_repeats: the name of the only step that executes again after the crash. Other interrupted steps return
+            their earlier results. None repeats them all.
+        cut: the process crashes right after it stores this checkpoint, and only that step is executed again.
     """
 
     is_parked: bool = False
@@ -78,22 +96,33 @@ class Plan(NamedTuple):
 
 
 class Trial:
-    """One run. Close it after `run`.
+    """One execution of the verified run. Await `run`, and then `close`.
 
     Args:
-        plan: what is done to it.
-        notes: what is noted of it.
-        number: trials with other numbers have other times and ids, as other runs do.
-        path: its database.
+        plan: the disturbance to apply.
+        notes: collects what the run's code and steps do.
+        number: the trial's sequence number. It varies the start time and the ids, as they vary between real runs.
+        path: the path of the trial's database.
 
     Attributes:
-        commits: how many changed a run.
-        outcome: its result or its error, or why it does not end.
-        stuck: why it does not end.
-        points: where it could crash: at each commit of its worker, and at the first outcome of each step's function.
-        is_void: a step that must not be repeated was interrupted, so nobody knows what is right.
-        on_crash: called between the two processes.
-        patience_s: how long steps that run at the crash have to finish.
+        commits: how many commits have added events to a run.
+        events: the committed events of each run, by run key.
+        states: the newest committed state of each run, by run key.
+        result: the run's result, if it completed.
+        error: the run's error; None unless it failed or was cancelled.
+        outcome: the result, the error, or the reason why the run does not end, flattened for comparison.
+        stuck: why the run does not end; None if it ends.
+        points: where another trial could crash: at each commit of the worker, and at the first completion of each step
+            name.
+        is_void: an `at_most_once` step was interrupted and had to be executed again, so a difference proves nothing.
+        on_crash: called after the crashed process has closed and before the next one opens.
+        patience_s: how long, in real time, the steps that are running at the crash have to finish.
+        _is_frozen: the process has crashed, and `_restart` has not replaced it yet.
+        _is_answer: the current commit holds a start or an answer, which come from outside the worker.
+        _counts: how often each event has occurred, by its `Point` with the number 0.
+        _named: the names of the steps that have completed at least once.
+        _options: the start options by run id, which hold callbacks and are carried over to the next process.
+        _last_operation: the marker after which the writer commits nothing more, for a crash at a checkpoint.
     """
 
     def __init__(self, plan: Plan, notes: Notes, number: int, path: Path) -> None:
@@ -124,26 +153,28 @@ class Trial:
         notes.saves.cut, notes.saves.on_cut = plan.cut, self._crash_after_queued
 
     async def run(self, run: Run[Any], people: People, messages: Sequence[Message]) -> None:
-        """Take a run to its end, or to where nothing moves it any more."""
+        """Start the run, and drive it until it ends or nothing can move it any more."""
         self.script = Script(people, messages, self._clock.now())
         await self._open()
         execution = await run._copy_for(self.engine).start_alone()
         await self._follow(execution.id, run.workflow)
 
     async def _follow(self, run_id: str, workflow: Workflow[..., Any]) -> None:
-        """Move a run that has been started until it ends or is stuck, and note its outcome."""
-        root = next(key for key, state in self.states.items() if state.id == run_id)
+        """Drive a started run until it ends or is stuck, and set `outcome`."""
+        root_key = next(key for key, state in self.states.items() if state.id == run_id)
         while self.stuck is None:
             await self._settle()
             if self._is_frozen:
                 await self._restart()
-            elif self.states[root].is_final:
+            elif self.states[root_key].is_final:
                 break
             elif self.notes.mismatch is not None:
                 self.stuck = self.notes.mismatch
             elif self.commits > _MOST_COMMITS:
-                place = defined_at(workflow.function)
-                self.stuck = f"{place}: the run has not ended after {_MOST_COMMITS:,} commits. Verify a run that ends."
+                location = defined_at(workflow.function)
+                self.stuck = (
+                    f"{location}: the run has not ended after {_MOST_COMMITS:,} commits. Verify a run that ends."
+                )
             elif not (await self._go_on() or self._jump()):
                 self.stuck = self._why_stuck(defined_at(workflow.function))
         if self.stuck is not None:
@@ -157,17 +188,17 @@ class Trial:
 
     @property
     def client(self) -> Client:
-        """Of the process that lives now."""
+        """The client of the current process. A crash replaces it."""
         assert self._client is not None
         return self._client
 
     @property
     def order(self) -> frozenset[tuple[str, tuple[str | None, ...]]]:
-        """In which order the code of each run got its outcomes."""
+        """For each run, its name and the positions of its operations in the order in which their outcomes came."""
         return frozenset(
             (
                 self.notes.runs.get(self.states[key].id, ""),
-                tuple(one.position for one in events if one.type in OUTCOME_EVENTS),
+                tuple(event.position for event in events if event.type in OUTCOME_EVENTS),
             )
             for key, events in self.events.items()
         )
@@ -175,6 +206,11 @@ class Trial:
     # ---------------------------------------------------------------- processes
 
     async def _open(self) -> None:
+        """Begin a process: open an engine on the trial's database, with hooks that observe and crash it.
+
+        For each commit, `_commit` is called first, `_before_commit` inside the transaction, and `_on_group` afterwards.
+        """
+
         async def open_engine() -> EmbeddedEngine:
             linger_ms = 0 if self.plan.is_parked else FOR_GOOD_MS
             engine = self.engine = EmbeddedEngine(
@@ -205,78 +241,88 @@ class Trial:
         return Watched(self.notes, *args)
 
     def _commit(self, commit: Callable[[list[Operation]], CommitBatch], operations: list[Operation]) -> CommitBatch:
+        """Wrap the store's `commit`: drop the operations after `_last_operation`, and set `_is_answer`."""
         if self._last_operation in operations:
             operations = operations[: operations.index(self._last_operation) + 1]
+        # Starts and people's decisions are the operations that set `force_sync`.
         self._is_answer = any(operation.force_sync for operation in operations)
         return commit(operations)
 
     def _crash_after_queued(self) -> None:
-        """Let the process live to commit what it has queued by now, and nothing more."""
+        """Crash the process once it has committed what is queued at this moment, and nothing more."""
 
         def freeze(_: Operation) -> None:
             self._is_frozen = True
 
+        # This operation writes nothing, and calls `freeze` after its commit.
         self._last_operation = FunctionOperation(lambda _: None, freeze)
         self.engine.writer.put(self._last_operation)
 
     def _before_commit(self, finish: Callable[[Transaction], None], transaction: Transaction) -> None:
-        """Let the engine `finish` a commit. Note where the process could crash, and crash if this is where it is to.
+        """Call the store's original hook `finish`, then record this commit's crash points, or crash if it is planned.
 
         Raises:
-            EngineClosedError: it has crashed, so this is not stored.
+            EngineClosedError: the process has crashed, so the transaction is not committed.
         """
         finish(transaction)
         points = []
-        for altered in transaction.dirty_runs:
-            for event in altered.events:
+        for dirty_run in transaction.dirty_runs:
+            for event in dirty_run.events:
                 point = Point(
-                    Spot(self.notes.runs.get(altered.state.id, ""), event.position or ""), event.type, event.name, 0
+                    Spot(self.notes.runs.get(dirty_run.state.id, ""), event.position or ""), event.type, event.name, 0
                 )
                 points.append(point._replace(number=self._counts[point]))
                 self._counts[point] += 1
         if self._is_answer:
-            return  # whoever starts the run or answers it is another process
+            return  # Starts and answers come from another process, which does not crash.
         if self._is_frozen or self._crash_at in points:
             self._is_frozen, self._crash_at = True, None
-            raise EngineClosedError  # unlike an error of the store, this one is never logged
+            raise EngineClosedError  # Unlike an error of the store, this error is never logged.
         for point in points:
+            # One point is enough for a commit. But the first completion of each step name gets its own, so that each
+            # step is repeated in some trial even if its result lands in another commit there.
             if point is points[0] or (point.type == "step.completed" and point.name not in self._named):
                 self.points.append(point)
             if point.type == "step.completed":
                 self._named.add(point.name)
 
-    def _on_group(self, group: CommitBatch) -> None:
+    def _on_group(self, batch: CommitBatch) -> None:
         if self._is_frozen:
-            group.operations.clear()  # nobody hears of it: the steps that run now go on to their end
+            # Notify nobody of the failed commit, so that the running steps continue to their end.
+            batch.operations.clear()
             return
-        for key, (state, events) in group.changes.items():
+        for key, (state, events) in batch.changes.items():
             self.states[key] = state
             self.events.setdefault(key, []).extend(events)
             for event in events:
+                # Remember which call of `ctx.start` started a run. `watching.py` derives the run's name from that.
                 if event.type == "step.started" and (event.name or "").startswith(START_STEP):
                     run_id = decode(event.value)["runId"]
                     if run_id not in self.notes.runs:
                         self.notes.starts.setdefault(run_id, f"{self.notes.runs[state.id]}/{event.position}")
-        self.commits += any(events for _, events in group.changes.values())
-        self.engine._on_commit(group)
+        self.commits += any(events for _, events in batch.changes.values())
+        self.engine._on_commit(batch)
 
     async def _restart(self) -> None:
+        """Replace the crashed process with a new one, and note which steps ran without their outcomes being stored."""
         self._options = dict(self.engine.callbacks.options_by_run)
         await self.close()
-        done = {
+        recorded_spots = {
             Spot(self.notes.runs.get(self.states[key].id, ""), event.position or "")
             for key, events in self.events.items()
             for event in events
             if event.type in ("step.completed", "step.failed") and event.number > self.states[key].chapter
         }
-        runs = set(self.notes.runs.values())
+        current_run_names = set(self.notes.runs.values())
         calls = self.notes.calls.items()
-        self.notes.unrecorded = {spot: call for spot, call in calls if spot not in done and spot.run in runs}
+        self.notes.unrecorded = {
+            spot: call for spot, call in calls if spot not in recorded_spots and spot.run in current_run_names
+        }
         self.on_crash()
         await self._open()
 
     async def close(self) -> None:
-        """End the process as a crash does: nothing more is stored."""
+        """End the current process as a crash would, without storing anything more."""
         client, self._client = self._client, None
         if client is not None:
             await drop(self.engine)
@@ -287,10 +333,13 @@ class Trial:
 
     @property
     def _is_quiet(self) -> bool:
+        """Whether the engine has no work in flight. In a frozen process, whether all steps have finished."""
         engine = self.engine
         attempts = engine.worker.attempts.values()
         if self._is_frozen:
-            return not any(branch.step is not None for one in attempts for branch in one.scheduler.branches.values())
+            return not any(
+                branch.step is not None for attempt in attempts for branch in attempt.scheduler.branches.values()
+            )
         if (
             not (engine.writer.is_idle and engine.readers.is_idle)
             or engine.worker.tasks.pending
@@ -302,36 +351,41 @@ class Trial:
         )
 
     async def _settle(self) -> None:
-        """Wait until only time, people or messages can move the runs. For a step that takes long, time passes."""
-        rounds, commits, since = 0, self.commits, monotonic_s()
-        while rounds < _CALM_ROUNDS and self.commits <= _MOST_COMMITS:
-            rounds = rounds + 1 if self._is_quiet else 0
-            await asyncio.sleep(0 if rounds else _LOOK_S)
-            if self.commits != commits:
-                rounds, commits, since = 0, self.commits, monotonic_s()
-            waited_s, due = monotonic_s() - since, self._clock._next_at
+        """Wait until only time, people or messages can move the runs.
+
+        While a step runs, the next timer fires once its remaining duration has passed in real time, so that timeouts
+        work. In a frozen process, the wait ends after `patience_s`.
+        """
+        quiet_rounds, seen_commits, last_progress_s = 0, self.commits, monotonic_s()
+        while quiet_rounds < _CALM_ROUNDS and self.commits <= _MOST_COMMITS:
+            quiet_rounds = quiet_rounds + 1 if self._is_quiet else 0
+            await asyncio.sleep(0 if quiet_rounds else _LOOK_S)
+            if self.commits != seen_commits:
+                quiet_rounds, seen_commits, last_progress_s = 0, self.commits, monotonic_s()
+            waited_s, next_timer_at = monotonic_s() - last_progress_s, self._clock._next_at
             if self._is_frozen and waited_s > self.patience_s:
                 return
             if (
                 not self._is_frozen
-                and due is not None
-                and waited_s > max(_LEAST_REAL_S, (due - self._clock.now()) / US_PER_S)
+                and next_timer_at is not None
+                and waited_s > max(_LEAST_REAL_S, (next_timer_at - self._clock.now()) / US_PER_S)
             ):
                 self._clock._fire_next()
-                rounds, since = 0, monotonic_s()
+                quiet_rounds, last_progress_s = 0, monotonic_s()
 
     def _jump(self) -> bool:
-        """Move the time to what is next; whether there is something."""
+        """Move the clock to the next timer, scripted answer or message, and return whether there is one."""
         clock = self._clock
-        timer, said = clock._next_at, self.script.next_at(clock.now())
-        if timer is not None and (said is None or timer <= said):
+        timer_at, script_at = clock._next_at, self.script.next_at(clock.now())
+        if timer_at is not None and (script_at is None or timer_at <= script_at):
             clock._fire_next()
-        elif said is not None:
-            clock._now = said
-        return timer is not None or said is not None
+        elif script_at is not None:
+            clock._now = script_at
+        return timer_at is not None or script_at is not None
 
     def _open_requests(self) -> list[tuple[Spot, RequestState]]:
-        found = [
+        """Return the open requests of all runs with their spots, in an order that is the same in every trial."""
+        requests = [
             (Spot(self.notes.runs.get(state.id, ""), request.position or ""), request)
             for state in self.states.values()
             if state.open_requests
@@ -339,39 +393,49 @@ class Trial:
                 RequestState._make, self.engine.store.loop_reader.rows("open_requests", (state.key, None))
             )
         ]
-        return sorted(found, key=lambda pair: (pair[1].opened_at, [(len(part), part) for part in pair[0]]))
+        # Sort by opening time, and then by spot. Comparing lengths first puts position "9" before "10".
+        return sorted(requests, key=lambda pair: (pair[1].opened_at, [(len(part), part) for part in pair[0]]))
 
     async def _go_on(self) -> bool:
-        """Answer one request, or send one message; whether there was one to."""
+        """Answer one request or send one message, and return whether there was anything to do."""
         requests = self._open_requests()
         for spot, request in requests:
             is_about_step = request.kind == "attention" and request.position is not None
-            if is_about_step and not is_undo_request(request):  # no crash causes those, so the script decides
+            # A crash does not cause the requests of a saga's rollback, so the user's script must answer those.
+            if is_about_step and not is_undo_request(request):
                 await self._tell_what_happened(spot, request)
                 return True
         return await self.script.act(self.client, self._clock.now(), [request for _, request in requests])
 
     async def _tell_what_happened(self, spot: Spot, request: RequestState) -> None:
-        """Answer for a step with `at_most_once` as a person does who knows."""
+        """Answer the attention request of an interrupted `at_most_once` step, like a person who knows what happened.
+
+        If the step returned before the crash, skip it with that result. Otherwise retry it. If that repeats a step that
+        had already begun, the trial is void.
+        """
         call = self.notes.unrecorded.pop(spot, None)
         answer: Any = "retry"
+        # A later revision means that the first answer did not settle the request.
         if call is not None and call.returned is not None and request.revision == 1:
             value, definition = call.returned
             answer = {"action": "skip", "value": decode(definition.result.dump(value)[0])}
-        _, asked = await self.client.find_request(request.id)
+        _, open_request = await self.client.find_request(request.id)
         try:
-            await asked.respond(answer)
+            await open_request.respond(answer)
+        # The result is too large for an answer.
         except LimitExceededError:
-            await asked.respond(answer := "retry")
+            await open_request.respond(answer := "retry")
         self.is_void |= answer == "retry" and (call is not None or request.revision > 1)
 
-    def _why_stuck(self, place: str) -> str:
+    def _why_stuck(self, workflow_location: str) -> str:
+        """Return why the run cannot move: its oldest open request, or else a general message at `workflow_location`."""
         for spot, request in self._open_requests():
-            return f"{self.notes.places.get(spot, place)}: {self.script.why_open(request)}"
-        return f"{place}: the run waits for something that nothing brings about."
+            return f"{self.notes.places.get(spot, workflow_location)}: {self.script.why_open(request)}"
+        return f"{workflow_location}: the run waits for something that nothing brings about."
 
 
 def _leaves_of_error(error: RunError) -> Leaves:
+    """Return a run's error in the form for comparison: its type, the type of its cause, and its message."""
     return {
         "": " ".join((type(error).__name__, getattr(error, "error_type", ""))).strip(),
         " (message)": repr(str(error)),

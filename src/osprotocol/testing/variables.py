@@ -1,6 +1,12 @@
-"""The global variables that a workflow and its steps use, so that a simulated crash can lose what a real one would.
+"""Tracks the global variables of a workflow and its steps, so that a simulated crash can lose what a real one would.
 
-They are found in the code: names of modules, closures and classes of the user, and what can be changed inside of them.
+`verify` simulates crashes inside one Python process, where global state would survive and hide bugs. A *variable* here
+is a name in one of the user's modules, closures or classes, or a mutable container or object that such a name leads to.
+`_Walk` finds the variables by following the names in a function's bytecode (`bytecode.py`).
+
+During the first trial, `watching.py` calls `Variables.add_workflow` and `Variables.watch_step`. Afterwards,
+`verification.py` and `replays.py` select the variables that carry state from a step to other code, and reset them with
+`restore`. Functions are identified by their code objects, and a *place* is a ``file:line``.
 """
 
 from __future__ import annotations
@@ -23,21 +29,29 @@ from osprotocol.testing.leaves import leaves_of
 from osprotocol.testing.places import owner_of
 
 _UNSET: Any = object()
+"""Stands for the content of a name that is not bound."""
 _MOST_VARIABLES = 5_000
+"""The search stops once it has found this many variables."""
 _MOST_ITEMS = 100_000
+"""A container with more items than this is not tracked."""
 
 
 @dataclass(eq=False, slots=True)
 class Variable:
-    """A name, or a container or object that a name leads to.
+    """A name or a mutable container, with functions that read and restore its content.
 
     Attributes:
-        content: gives what it holds now, as a flat list of the very objects.
-        fill: makes it hold that again.
-        first: what it held when it was found.
-        users: the functions that can reach it, each with the line that reads it; None if it only changes it.
-        writers: the steps that changed it, by name.
-        counts_tries: a try that failed has changed it: that is how tests make a step fail for a while.
+        name: the name that messages show. A container has the name through which it was reached.
+        holder: the container itself, or the namespace, object or closure cell that holds the name.
+        content: returns the current content as a flat list of the objects themselves, not copies. A name has one item,
+            and a mapping has alternating keys and values.
+        fill: restores a content that `content` returned earlier.
+        first: the content when the variable was found.
+        users: each function that can reach the variable, with the place that reads it, or None if the function only
+            changes it.
+        writers: each step function that changed the variable, with the step's name.
+        counts_tries: a try that failed has changed the variable. Tests use such counters to make a step fail a few
+            times, so a crash does not reset them.
     """
 
     name: str
@@ -50,16 +64,30 @@ class Variable:
     counts_tries: bool = False
 
     def differs_from(self, before: list[Any]) -> bool:
-        """Whether it holds something else now; what is inside of its items is other variables' matter."""
-        now = self.content()
-        return len(now) != len(before) or any(
-            one is not other and (one is _UNSET or other is _UNSET or leaves_of(one) != leaves_of(other))
-            for one, other in zip(now, before, strict=True)
+        """Return whether the content differs from `before`, an earlier result of `content`.
+
+        A change inside an item does not count, because a mutable item is a variable of its own.
+        """
+        current = self.content()
+        return len(current) != len(before) or any(
+            item is not earlier_item
+            and (item is _UNSET or earlier_item is _UNSET or leaves_of(item) != leaves_of(earlier_item))
+            for item, earlier_item in zip(current, before, strict=True)
         )
 
 
 class Variables:
-    """The variables that some functions use."""
+    """The variables that the workflows and steps of one verification use.
+
+    Attributes:
+        _known: every variable, by the `id` of its holder and its key in that holder, which is empty for a container or
+            cell.
+        _by_user: for each function, the variables that it can reach, as an ordered set.
+        _seen: for each function, what its walks have already visited. The values keep those objects alive, so that
+            their ids are not reused.
+        _workflows: the workflow functions. All other functions are steps, `reset` or `probe`.
+        _outside: the variables that stand for an external system, and so survive a crash.
+    """
 
     def __init__(self) -> None:
         self._known: dict[tuple[int, str], Variable] = {}
@@ -72,16 +100,19 @@ class Variables:
         return iter(self._known.values())
 
     def add_outside(self, function: Callable[..., Any]) -> None:
-        """What this function uses stands for the world outside of the process."""
+        """Mark the variables of `function`, the user's `reset` or `probe`, as standing for an external system."""
         self._outside.update(self._add(function))
 
     def add_workflow(self, function: Callable[..., Any]) -> None:
-        """Workflow code is about to run."""
+        """Find the variables of a workflow's function. Call this before the function runs."""
         self._workflows.add(code_of(function))
         self._add(function)
 
     def watch_step(self, function: Callable[..., Any], name: str) -> Callable[[bool], None]:
-        """A step is about to run; gives what is called after it, with whether it failed."""
+        """Record the content of a step's variables before a try, and return a function to call after the try.
+
+        That function takes whether the try failed, and marks the step as a writer of each variable that has changed.
+        """
         before = {variable: variable.content() for variable in self._add(function)}
 
         def ended(has_failed: bool) -> None:
@@ -93,90 +124,126 @@ class Variables:
         return ended
 
     def from_step_to_workflow(self) -> list[Variable]:
-        """Those that a step has changed, and that workflow code may read."""
-        return [one for one in self if one.writers and any(one.users.get(code) for code in self._workflows)]
+        """Return the variables that a step has changed and that workflow code may read."""
+        return [
+            variable
+            for variable in self
+            if variable.writers and any(variable.users.get(code) for code in self._workflows)
+        ]
 
     def from_step_to_step(self) -> list[Variable]:
-        """Those that a step has changed, and that another step may read, unless they stand for the outside."""
-        own = (one for one in self if one.writers and not one.counts_tries and one not in self._outside)
-        return [one for one in own if self._reader_of(one) is not None]
+        """Return the variables that one step has changed and another may read, and that a crash should lose."""
+        changed = (
+            variable
+            for variable in self
+            if variable.writers and not variable.counts_tries and variable not in self._outside
+        )
+        return [variable for variable in changed if self._reader_of(variable) is not None]
 
     def _reader_of(self, variable: Variable) -> str | None:
+        """Return a place where a step, other than the variable's only writer, reads it; None if there is none."""
         steps = ((code, place) for code, place in variable.users.items() if code not in self._workflows)
         return next((place for code, place in steps if place and set(variable.writers) != {code}), None)
 
     def describe(self, variables: Sequence[Variable], *, in_workflow: bool) -> str:
-        """Sentences that say who changes some variables, and where they are read."""
-        told: dict[str, None] = {}
-        for one in variables:
-            places = [one.users.get(code) for code in self._workflows] if in_workflow else [self._reader_of(one)]
-            writer, place = next(iter(one.writers.values())), next(filter(None, places))
-            told[f"step {writer} changes {one.name!r}, and {place} reads it"] = None
+        """Return an error text that says which step changes each variable and where it is read, with advice.
+
+        `in_workflow` selects the reads in workflow code instead of those in steps.
+        """
+        sentences: dict[str, None] = {}
+        for variable in variables:
+            places = (
+                [variable.users.get(code) for code in self._workflows] if in_workflow else [self._reader_of(variable)]
+            )
+            writer, place = next(iter(variable.writers.values())), next(filter(None, places))
+            sentences[f"step {writer} changes {variable.name!r}, and {place} reads it"] = None
         advice = "A crash loses it: return the value from the step, and pass it on as an argument."
-        return f"State is passed through a global variable: {'; '.join(told)}. {advice}"
+        return f"State is passed through a global variable: {'; '.join(sentences)}. {advice}"
 
     def _add(self, function: Callable[..., Any]) -> dict[Variable, None]:
-        user = code_of(function)
-        found, seen = self._by_user.setdefault(user, {}), self._seen.setdefault(user, {})
-        walk = _Walk(self._known, user, found, seen, user not in self._workflows)
+        """Search for the variables that a function can reach, and return all that have been found for it so far."""
+        code = code_of(function)
+        reachable, seen = self._by_user.setdefault(code, {}), self._seen.setdefault(code, {})
+        walk = _Walk(self._known, code, reachable, seen, code not in self._workflows)
         walk.begin(function)
         return walk.found
 
 
 class _Walk:
-    """Finds the variables that one function can reach, through the user's functions, classes and modules."""
+    """A breadth-first search for the variables that one function can reach through the user's code.
+
+    Each entry of the queue `_pending` is a tuple whose parts the methods pass on under these names:
+
+    - `value`: the object to visit.
+    - `name`: what to call the object in messages.
+    - `place`: where the code reads the name that led to the object; None if the code only changes it.
+    - `names`: all names that this code mentions. Only these attributes of a module or class are followed.
+
+    Args:
+        variable_by_key: all variables found so far, for any function. The search adds to it.
+        user: the code of the function.
+        reachable: the variables that this function can reach. The search adds to it.
+        seen: what earlier searches for this function have visited. The search adds to it.
+        enters_steps: whether to follow functions decorated with `@step`. False for a workflow, because what its steps
+            read is not read by workflow code.
+    """
 
     def __init__(
         self,
-        known: dict[tuple[int, str], Variable],
+        variable_by_key: dict[tuple[int, str], Variable],
         user: CodeType | None,
-        found: dict[Variable, None],
+        reachable: dict[Variable, None],
         seen: dict[tuple[Any, ...], Any],
         enters_steps: bool,
     ) -> None:
         self._enters_steps = enters_steps
-        self._known = known
+        self._known = variable_by_key
         self._user = user
-        self.found = found
+        self.found = reachable
         self._seen = seen
         self._pending: deque[tuple[Any, str, str | None, frozenset[str]]] = deque()
 
     def begin(self, function: Any) -> None:
+        """Run the search from `function` until the queue is empty or the limit of variables is reached."""
         code = code_of(function)
         place = None if code is None else f"{code.co_filename}:{code.co_firstlineno}"
         names = frozenset(("__call__", *(() if code is None else uses_of(code)[1])))
         self._pending.append((function, "self", place, names))
         while self._pending and len(self._known) < _MOST_VARIABLES:
             value, name, place, names = self._pending.popleft()
+            # An object is visited once as read and once as only changed. Modules and classes are visited every time,
+            # because other code may mention other attributes.
             key = id(value), place is None
             if kind_of(value) != "atom" and (key not in self._seen or issubclass(type(value), ModuleType | type)):
                 self._seen[key] = value
                 self._visit(value, name, place, names)
 
     def _visit(self, value: Any, name: str, place: str | None, names: frozenset[str]) -> None:
-        kind = type(value)
-        if kind is FunctionType:
+        """Record `value` if it is a mutable container, and queue the objects that it leads to."""
+        value_type = type(value)
+        if value_type is FunctionType:
             self._function(value)
-        elif kind in (MethodType, BuiltinMethodType):
+        elif value_type in (MethodType, BuiltinMethodType):
             self._pending += ((part, name, place, names) for part in (getattr(value, "__func__", None), value.__self__))
-        elif issubclass(kind, partial):
+        elif issubclass(value_type, partial):
             self._pending += ((part, name, place, names) for part in (value.func, value.args, value.keywords))
-        elif issubclass(kind, ModuleType | type):
+        elif issubclass(value_type, ModuleType | type):
             self._namespace(value, place, names)
-        elif issubclass(kind, dict | list | set | deque):
+        elif issubclass(value_type, dict | list | set | deque):
             if len(value) <= _MOST_ITEMS:
                 self._note(value, "", name, place, names, partial(_items_of, value), partial(_fill, value))
-        elif issubclass(kind, tuple):
+        elif issubclass(value_type, tuple):
             self._pending += ((part, name, place, names) for part in value[:_MOST_VARIABLES])
-        elif issubclass(kind, SimpleNamespace) or _is_users(kind):
-            self._pending.append((kind, name, place, names | {"__call__"}))
+        elif issubclass(value_type, SimpleNamespace) or _is_users(value_type):
+            self._pending.append((value_type, name, place, names | {"__call__"}))
             self._pending.append((getattr(value, "__dict__", None), name, place, names))
-            for slot in (one for base in kind.__mro__ if _is_users(base) for one in vars(base).values()):
+            for slot in (member for base in value_type.__mro__ if _is_users(base) for member in vars(base).values()):
                 if inspect.ismemberdescriptor(slot):
                     self._attribute(value, slot.__name__, f"{name}.{slot.__name__}", place, names)
 
     def _function(self, function: FunctionType) -> None:
         code = function.__code__
+        # Library code is not searched, but it may be a decorator's wrapper around a function of the user.
         if owner_of(code.co_filename) != "user":
             if self._enters_steps or "__osp_step__" not in vars(function):
                 self._pending.append((vars(function).get("__wrapped__"), "", None, frozenset()))
@@ -189,11 +256,14 @@ class _Walk:
             elif not is_global and name in cells:
                 cell = cells[name]
                 self._note(cell, "", name, place, names, partial(_in_cell, cell), partial(_fill_cell, cell))
-        here = f"{code.co_filename}:{code.co_firstlineno}"
-        self._pending += ((sys.modules.get(name), name, here, names) for name in imports_of(code))
+        definition_place = f"{code.co_filename}:{code.co_firstlineno}"
+        self._pending += ((sys.modules.get(name), name, definition_place, names) for name in imports_of(code))
 
     def _namespace(self, owner: Any, place: str | None, names: frozenset[str]) -> None:
-        """Of a module or a class, only what has a name that the code mentions."""
+        """Record the attributes of a user's module or class that are in `names`, and queue its methods among them.
+
+        `os.environ` is the only state outside the user's code that is tracked.
+        """
         if owner is os and names & {"environ", "getenv"}:
             self._note(
                 os.environ, "", "os.environ", place, names, partial(_items_of, os.environ), partial(_fill, os.environ)
@@ -206,6 +276,8 @@ class _Walk:
                 self._seen[id(base), name, place is None] = base
                 if isinstance(base, ModuleType):
                     self._entry(vars(base), name, f"{base.__name__}.{name}", place, names)
+                # For a method or property, search its function, and then the class again for the names that the
+                # function uses.
                 elif hasattr(type(value), "__get__"):
                     self._pending.append(
                         (getattr(value, "__func__", getattr(value, "fget", value)), name, place, names)
@@ -214,16 +286,20 @@ class _Walk:
                 else:
                     self._attribute(base, name, f"{base.__name__}.{name}", place, names)
 
-    def _entry(self, space: dict[str, Any], key: str, name: str, place: str | None, names: frozenset[str]) -> None:
+    def _entry(self, namespace: dict[str, Any], key: str, name: str, place: str | None, names: frozenset[str]) -> None:
+        """Record the global `key` of the module dictionary `namespace` as a variable."""
+
         def fill(content: list[Any]) -> None:
             if content[0] is _UNSET:
-                space.pop(key, None)
+                namespace.pop(key, None)
             else:
-                space[key] = content[0]
+                namespace[key] = content[0]
 
-        self._note(space, key, name, place, names, lambda: [space.get(key, _UNSET)], fill)
+        self._note(namespace, key, name, place, names, lambda: [namespace.get(key, _UNSET)], fill)
 
     def _attribute(self, owner: Any, key: str, name: str, place: str | None, names: frozenset[str]) -> None:
+        """Record the attribute `key` of a class, or the slot `key` of an object, as a variable."""
+
         def fill(content: list[Any]) -> None:
             if content[0] is _UNSET:
                 delattr(owner, key)
@@ -242,6 +318,10 @@ class _Walk:
         content: Callable[[], list[Any]],
         fill: Callable[[list[Any]], None],
     ) -> None:
+        """Create a variable unless it is known, mark it as reachable from this function, and queue its content.
+
+        `key` is the variable's name within `holder`, or empty if `holder` is itself the container or cell.
+        """
         variable = self._known.get((id(holder), key))
         if variable is None:
             variable = self._known[id(holder), key] = Variable(name, holder, content, fill, content())
@@ -251,27 +331,32 @@ class _Walk:
 
 
 def restore(contents: dict[Variable, list[Any]]) -> None:
-    """Make some variables hold what they held."""
+    """Give each variable the content that `contents` has for it, unless it already holds exactly those objects."""
     for variable, content in contents.items():
-        now = variable.content()
-        if len(now) != len(content) or any(one is not other for one, other in zip(now, content, strict=True)):
+        current = variable.content()
+        if len(current) != len(content) or any(
+            item is not earlier_item for item, earlier_item in zip(current, content, strict=True)
+        ):
             variable.fill(content)
 
 
 def _is_users(owner: Any) -> bool:
+    """Return whether a module or class is defined in the user's code."""
     module = owner if isinstance(owner, ModuleType) else sys.modules.get(owner.__module__)
     if module is None:
-        return True  # loaded from a file without being imported
+        return True  # The class was loaded from a file without an import.
     return module.__name__ == "__main__" or owner_of(vars(module).get("__file__") or "<frozen >") == "user"
 
 
 def _items_of(container: Any) -> list[Any]:
+    """Return a container's content as a flat list, in which a mapping's keys and values alternate."""
     if hasattr(container, "items"):
         return [part for item in list(container.items()) for part in item]
     return list(container)
 
 
 def _fill(container: Any, content: list[Any]) -> None:
+    """Replace a container's content in place with an earlier result of `_items_of`."""
     if hasattr(container, "items"):
         wanted = dict(zip(content[::2], content[1::2], strict=True))
         for key in [key for key in container if key not in wanted]:

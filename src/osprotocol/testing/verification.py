@@ -1,7 +1,12 @@
-"""Compares trials with straight runs, and tells what differs because of parking or a crash from what varies anyway.
+"""The algorithm of `verify`: executes a run many times, and finds the differences that parking or a crash causes.
 
-A step may return a new id each time, and threads finish in any order. So a difference counts only if the trial shows
-the same value every time that it is repeated, and no straight run ever does.
+Each execution is a *trial* (`trials.py`), and a *straight* run is a trial without any disturbance. `Verification.check`
+lists the stages. What a trial shows is flattened into *leaves*, which are strings by path (`leaves.py`), and compared
+with the straight runs leaf by leaf. A `Spot` identifies a step call across trials, and a `Cut` is a checkpoint after
+which a trial crashes.
+
+Some leaves vary by themselves: a step may return a new id each time, and threads finish in any order. So a difference
+counts only if the trial shows the same value every time that it is repeated, and no straight run ever does.
 """
 
 from __future__ import annotations
@@ -29,10 +34,11 @@ from osprotocol.testing.watching import Notes, defined_at, key_of
 T = TypeVar("T")
 
 _ROUNDS = 12
-"""A coin that is thrown in a step passes for a difference once in 4 ** 13 trials."""
+"""How often a difference must recur. A step that flips a coin passes for a difference once in 4 ** 13 trials."""
 _FURTHER_ROUNDS = 3
-"""For further steps that are not safe to repeat, when the test fails anyway."""
+"""The smaller number of repetitions that is used after the first finding, when the test fails anyway."""
 _NOWHERE = Spot("", "")
+"""The spot of the leaves that belong to no step."""
 _USE_KEY = "Pass current_step().idempotency_key to what it changes, or use @step(at_most_once=True)."
 _USE_KEY_OF_ITEM = (
     "A crash repeats the items since the last stored checkpoint. Make each item idempotent: use an upsert, "
@@ -44,7 +50,15 @@ _KEEP_IN_CHECKPOINT = "A crash loses local variables: keep a running total or a 
 
 
 class _Key(NamedTuple):
-    """Of one leaf of what a trial shows: of a `call`, an `outcome`, the `result`, the `probe` or a `list`."""
+    """Identifies one leaf of what a trial shows.
+
+    Attributes:
+        of: the source of the leaf: ``call`` for a step's name and arguments, ``outcome`` for what a step returned or
+            raised, ``result`` for the run's outcome, ``probe`` for what the user's probe returned, or ``list`` for an
+            item that steps appended to a global list.
+        spot: the step call, or `_NOWHERE`.
+        path: the path of the leaf within its value. For ``list``, a description of the item.
+    """
 
     of: str
     spot: Spot
@@ -52,16 +66,18 @@ class _Key(NamedTuple):
 
     @property
     def is_from_workflow(self) -> bool:
-        """Whether the workflow's own code produces it."""
+        """Whether the workflow's own code produces this leaf."""
         return self.of in ("call", "result")
 
     @property
     def is_visible(self) -> bool:
-        """Whether a difference in it shows outside the run."""
+        """Whether a difference in this leaf shows outside the run. A step's outcome alone does not."""
         return self.is_from_workflow or self.of == "probe"
 
 
 class _Sample(NamedTuple):
+    """A finished trial, and in `seen` the text of every leaf that it showed."""
+
     trial: Trial
     seen: dict[_Key, str]
 
@@ -72,12 +88,24 @@ class _Sample(NamedTuple):
 
 
 class Verification:
-    """All trials of one run.
+    """All trials of one run. `Verifier.verify` creates it and awaits `check`.
 
     Args:
-        settings: those of the `Verifier`.
-        run: what each trial starts.
-        folder: for their databases.
+        settings: the settings of the `Verifier`.
+        run: the workflow and arguments that each trial starts.
+        folder: a temporary directory for the trials' databases.
+
+    Attributes:
+        _number: the number of the next trial.
+        _passed: the global variables through which one step passes state to another, with their initial contents. They
+            are reset before each trial, and at a crash that loses variables.
+        _lists: the other global lists that steps change, such as a test's record of sent mails. They show the effect of
+            losing `_passed`, and are observed only if there are such variables.
+        _straight: the samples of all straight runs so far.
+        _unsafe: the finding for each step that is not safe to repeat, by step name.
+        _bad_checkpoints: the finding for each step call that does not continue correctly from a checkpoint.
+        _clean: the outline of what the probe returned after the last reset; None before the first.
+        _patience_s: how long the steps that are running at a crash have to finish.
     """
 
     def __init__(self, settings: Settings, run: Run[Any], folder: Path) -> None:
@@ -96,11 +124,16 @@ class Verification:
         self._patience_s = 1.0
 
     async def check(self) -> Trial:
-        """Give the first straight run.
+        """Run all trials, and return the first straight run.
+
+        The stages are two straight runs, a run that is parked at every wait, a crash at each commit, and a crash after
+        selected checkpoints. Unsafe steps and bad checkpoints are collected and reported together. Any other problem
+        raises at once.
 
         Raises:
-            AssertionError: something differs.
+            AssertionError: a trial differs, or workflow code breaks a rule.
         """
+        # pytest omits frames with this variable from its tracebacks.
         __tracebackhide__ = True
         first = await self._first()
         try:
@@ -123,23 +156,32 @@ class Verification:
     # ------------------------------------------------------------------- trials
 
     async def _first(self) -> Trial:
-        """The straight run, in which the code is watched, and the replays of its journals."""
+        """Run and return the first straight trial, which also finds the global variables and the crash points.
+
+        Raises:
+            AssertionError: workflow code does something forbidden (`sensors.py`), the run is stuck, or a replay of its
+                journals differs (`replays.py`).
+        """
         __tracebackhide__ = True
         settings, variables = self._settings, self._variables
         count_as_users(inspect.unwrap(self._run.workflow.function))
         trial = await self._prepare(Plan(), variables)
         for function in filter(None, (settings.reset, settings.probe)):
             variables.add_outside(function)
-        began = monotonic_s()
+        began_s = monotonic_s()
         try:
-            with sensing() as sensed:
+            with sensing() as violations:
                 await trial.run(self._run, settings.people, settings.messages)
-            self._patience_s += 2 * (monotonic_s() - began)
-            self._passed = {one: one.first for one in variables.from_step_to_step()}
-            written = (one for one in variables if one.writers and self._passed and one not in self._passed)
-            self._lists = [one for one in written if isinstance(one.holder, list)]
-            self._straight.append(await self._sample(trial, {one: len(one.first) for one in self._lists}))
-            problem = sensed[0] if sensed else trial.stuck or await check_replays(trial, variables, self._probe)
+            self._patience_s += 2 * (monotonic_s() - began_s)
+            self._passed = {variable: variable.first for variable in variables.from_step_to_step()}
+            written = (
+                variable for variable in variables if variable.writers and self._passed and variable not in self._passed
+            )
+            self._lists = [variable for variable in written if isinstance(variable.holder, list)]
+            self._straight.append(
+                await self._sample(trial, {variable: len(variable.first) for variable in self._lists})
+            )
+            problem = violations[0] if violations else trial.stuck or await check_replays(trial, variables, self._probe)
         finally:
             await trial.close()
         if problem is not None:
@@ -147,27 +189,38 @@ class Verification:
         return trial
 
     async def _second(self) -> None:
-        """Straight once more: what differs now varies by itself."""
+        """Run a second straight trial, which reveals the leaves that vary by themselves.
+
+        If the first run completed and this one does not, it is tried again, because a step may be flaky.
+
+        Raises:
+            AssertionError: the run never completes again, which suggests that its steps left effects behind.
+        """
         __tracebackhide__ = True
         first = self._straight[0].trial
-        again = first
+        later = first
         for _ in range(_ROUNDS):
-            again = (await self._control()).trial
-            if first.error is not None or (again.error is None and again.stuck is None):
+            later = (await self._control()).trial
+            if first.error is not None or (later.error is None and later.stuck is None):
                 return
         raise AssertionError(
             f"{defined_at(self._run.workflow.function)}: the run completes only the first time, then: "
-            f"{again.error or again.stuck}. Undo the effects of its steps with testing.Verifier(reset=...)."
+            f"{later.error or later.stuck}. Undo the effects of its steps with testing.Verifier(reset=...)."
         )
 
     async def _prepare(self, plan: Plan, variables: Variables | None = None) -> Trial:
+        """Reset the global variables and the user's side effects, and return a new trial that has not run yet.
+
+        `variables` is passed only for the first trial, which fills it.
+        """
         restore(self._passed)
         if self._settings.reset is not None:
             await _called(self._settings.reset)
-            sizes = _outline_of(await self._probe())
-            if self._clean is not None and sizes != self._clean:
+            # Compare only types and sizes, because single values such as ids may differ after each reset.
+            outline = _outline_of(await self._probe())
+            if self._clean is not None and outline != self._clean:
                 raise InvalidOptionError("Verifier.reset", "does not undo all that the probe sees")
-            self._clean = sizes
+            self._clean = outline
         notes = Notes(self._stand_ins, variables, plan.only_repeats)
         trial = Trial(plan, notes, self._number, self._folder / str(self._number) / "runs.db")
         trial.patience_s = self._patience_s
@@ -177,8 +230,9 @@ class Verification:
         return trial
 
     async def _try(self, plan: Plan) -> _Sample:
+        """Run one trial with a plan, delete its database, and return its sample."""
         trial = await self._prepare(plan)
-        lengths = {one: len(one.holder) for one in self._lists}
+        lengths = {variable: len(variable.holder) for variable in self._lists}
         try:
             await trial.run(self._run, self._settings.people, self._settings.messages)
         finally:
@@ -187,30 +241,46 @@ class Verification:
         return await self._sample(trial, lengths)
 
     async def _control(self) -> _Sample:
+        """Run one more straight trial, add its sample to `_straight`, and return the sample."""
         self._straight.append(await self._try(Plan()))
         return self._straight[-1]
 
     async def _probe(self) -> Leaves:
+        """Return the leaves of what the user's probe returns, ignoring order; empty if there is no probe."""
         probe = self._settings.probe
         return {} if probe is None else leaves_of(await _called(probe), is_ordered=False)
 
     async def _sample(self, trial: Trial, lengths: dict[Variable, int]) -> _Sample:
+        """Collect the leaves of a finished trial. `lengths` has the length of each of `_lists` before the trial."""
         seen: dict[_Key, str] = {}
         for spot, call in trial.notes.calls.items():
-            for of, leaves in (("call", call.arguments | {"": f"step {call.name}"}), ("outcome", call.outcome or {})):
-                seen |= {_Key(of, spot, path): text for path, text in leaves.items()}
-        for of, leaves in (("result", trial.outcome), ("probe", await self._probe())):
-            seen |= {_Key(of, _NOWHERE, path): text for path, text in leaves.items()}
+            for source, leaves in (
+                ("call", call.arguments | {"": f"step {call.name}"}),
+                ("outcome", call.outcome or {}),
+            ):
+                seen |= {_Key(source, spot, path): text for path, text in leaves.items()}
+        for source, leaves in (("result", trial.outcome), ("probe", await self._probe())):
+            seen |= {_Key(source, _NOWHERE, path): text for path, text in leaves.items()}
         for variable, length in lengths.items():
             for item in variable.holder[length:]:
-                told = ", ".join(text for path, text in leaves_of(item).items() if not path.endswith("(type)"))
-                seen[_Key("list", _NOWHERE, f"{variable.name!r} gets {told}")] = "true"
+                item_text = ", ".join(text for path, text in leaves_of(item).items() if not path.endswith("(type)"))
+                # The item is part of the key, so only its presence is compared, and not its index or how often it
+                # occurs.
+                seen[_Key("list", _NOWHERE, f"{variable.name!r} gets {item_text}")] = "true"
         return _Sample(trial, seen)
 
     # ---------------------------------------------------------------- comparing
 
     async def _compare(self, plan: Plan) -> None:
-        """Run a trial, and find the cause of what differs: a lost variable, a repeated step, or else the workflow."""
+        """Run a trial with a plan, and find the cause of any difference from the straight runs.
+
+        The causes are tried in this order:
+
+        1. The code no longer matches the journal, which raises.
+        2. The crash lost a global variable, which raises.
+        3. A step is not safe to repeat, which is recorded in `_unsafe`.
+        4. Otherwise the workflow's code is at fault, which raises.
+        """
         __tracebackhide__ = True
         sample = await self._try(plan)
         trial = sample.trial
@@ -229,7 +299,7 @@ class Verification:
             raise AssertionError(f"{self._told(sample, visible[0])}, {_when(trial)}.")
 
     async def _unexplained(self, sample: _Sample) -> list[_Key]:
-        """Return where a trial differs, unless a step that is known to be unsafe or flaky accounts for that."""
+        """Return the leaves in which a trial differs, unless a step known to be unsafe or flaky explains that."""
         repeated = sample.repeated_steps
         is_reported = bool(repeated) and all(name in self._unsafe for name in repeated)
         if sample.trial.is_void or is_reported:
@@ -237,133 +307,164 @@ class Verification:
         differences = await self._confirmed(sample)
         is_flaky = not self._straight[0].trial.notes.failed.isdisjoint(sample.trial.notes.repeated)
         if is_flaky and any(key.is_from_workflow for key in differences):
-            return []  # a step that fails now and then is free to do otherwise when it is repeated
+            return []  # A step that sometimes fails may have another outcome when it is repeated.
         return differences
 
     async def _check_lost_variables(self, sample: _Sample, differences: list[_Key]) -> None:
-        """Fail if a difference depends on whether the variables survive the crash."""
+        """Repeat a crash without losing the global variables, and raise if that changes one of the differences."""
         __tracebackhide__ = True
         plan = sample.trial.plan
-        kept = await self._try(plan._replace(loses_variables=False))
+        with_variables = await self._try(plan._replace(loses_variables=False))
         for key in differences:
-            if kept.seen.get(key) != sample.seen.get(key):
+            if with_variables.seen.get(key) != sample.seen.get(key):
                 raise AssertionError(f"{self._told(sample, key)}, {_when(sample.trial)}.{self._lost(plan)}")
 
     async def _check_repetition(self, name: str, sample: _Sample, differences: list[_Key]) -> None:
-        """Note that a step is unsafe if repeating it alone makes a difference."""
+        """Record the step `name` in `_unsafe` if repeating that step alone makes a difference."""
+        # The crash repeated several steps, so isolate this one in a trial where the others return their earlier
+        # results.
         if len(sample.repeated_steps) > 1:
             sample = await self._try(sample.trial.plan._replace(only_repeats=name))
             differences = [key for key in await self._confirmed(sample) if key.of != "outcome"]
-        place = next((call.place for call in sample.trial.notes.repeated.values() if call.name == name), None)
-        if not differences or place is None:
+        location = next((call.place for call in sample.trial.notes.repeated.values() if call.name == name), None)
+        if not differences or location is None:
             return
         clearest = next((key for key in differences if key.of == "probe"), differences[0])
-        told = self._told(sample, clearest, has_place=False)
-        doubt = "" if clearest.of == "probe" else ", or needs something that an earlier step left in memory"
-        self._unsafe[name] = f"{place}: step {name} is not safe to repeat{doubt}: {told}, {_when(sample.trial)}."
+        description = self._told(sample, clearest, has_location=False)
+        other_cause = "" if clearest.of == "probe" else ", or needs something that an earlier step left in memory"
+        self._unsafe[name] = (
+            f"{location}: step {name} is not safe to repeat{other_cause}: {description}, {_when(sample.trial)}."
+        )
 
     async def _check_cut(self, cut: Cut) -> None:
-        """Note that a step misuses its checkpoint if continuing from this one makes a difference."""
-        first = self._straight[0].trial.notes
+        """Crash after one checkpoint, and record the step in `_bad_checkpoints` if continuing makes a difference."""
+        first_notes = self._straight[0].trial.notes
         sample = await self._try(Plan(cut=cut))
-        call, saves = first.calls[cut.spot], sample.trial.notes.saves
-        further_saves = saves.count_by_spot[cut.spot] - first.saves.count_by_spot[cut.spot]
-        is_reported = further_saves > 0 and call.name in self._unsafe
+        call, saves = first_notes.calls[cut.spot], sample.trial.notes.saves
+        extra_saves = saves.count_by_spot[cut.spot] - first_notes.saves.count_by_spot[cut.spot]
+        # A step that repeats items and is already reported as unsafe needs no second finding. A `cut_value` of None
+        # means that this trial never reached the checkpoint.
+        is_reported = extra_saves > 0 and call.name in self._unsafe
         if saves.cut_value is None or is_reported:
             return
         differences = await self._confirmed(sample)
-        # A step that fails now and then is free to do otherwise when it is repeated.
-        is_flaky = cut.spot in first.failed and any(key.is_from_workflow for key in differences)
+        # A step that sometimes fails may have another outcome when it is repeated.
+        is_flaky = cut.spot in first_notes.failed and any(key.is_from_workflow for key in differences)
         if not differences or is_flaky or sample.trial.is_void:
             return
         clearest = next((key for key in differences if key.of == "probe"), differences[0])
-        told = self._told(sample, clearest, has_place=False)
+        description = self._told(sample, clearest, has_location=False)
         self._bad_checkpoints[cut.spot] = (
-            f"{call.place}: step {call.name} does not continue correctly from its checkpoint: {told}, "
+            f"{call.place}: step {call.name} does not continue correctly from its checkpoint: {description}, "
             f"after a crash right after it saved {shown({'': saves.cut_value}, '')}. "
-            f"{self._advice_on_checkpoint(further_saves, clearest)}"
+            f"{self._advice_on_checkpoint(extra_saves, clearest)}"
         )
 
-    def _advice_on_checkpoint(self, further_saves: int, difference: _Key) -> str:
-        """Name the likely cause, given how many more saves the step has made than in a straight run."""
-        if further_saves != 0:
-            return f"It {'repeats' if further_saves > 0 else 'skips'} items. {_OFF_BY_ONE}"
+    def _advice_on_checkpoint(self, extra_saves: int, difference: _Key) -> str:
+        """Return advice on the likely cause, given how many more saves the step made than in a straight run."""
+        if extra_saves != 0:
+            return f"It {'repeats' if extra_saves > 0 else 'skips'} items. {_OFF_BY_ONE}"
         if difference.of == "probe":
             return f"{_SAVE_AFTER_WORK} {_KEEP_IN_CHECKPOINT}"
+        # If there is a probe and it saw no difference, the work was done and only the step's local state was lost.
         has_done_all_work = self._settings.probe is not None
         return _KEEP_IN_CHECKPOINT if has_done_all_work else f"{_KEEP_IN_CHECKPOINT} {_SAVE_AFTER_WORK}"
 
     async def _confirmed(self, sample: _Sample) -> list[_Key]:
-        """Where a trial differs from the straight runs every time."""
+        """Return the leaves in which a trial differs from all straight runs every time that it is repeated.
+
+        Each round repeats the trial and adds a straight run, and drops the leaves that turn out to vary by themselves.
+        """
         plan, seen = sample.trial.plan, sample.seen
-        every = dict.fromkeys((*seen, *self._straight[0].seen))
-        # What varies by itself differs only by no longer varying, as when a new id is lost.
-        keys = [key for key in every if plan.loses_variables or len({one.seen.get(key) for one in self._straight}) == 1]
+        all_keys = dict.fromkeys((*seen, *self._straight[0].seen))
+        # Ignore the leaves that already vary between straight runs, unless the crash loses variables. In that case such
+        # a leaf can differ by becoming constant, as when a generated id is lost.
+        keys = [
+            key
+            for key in all_keys
+            if plan.loses_variables or len({straight.seen.get(key) for straight in self._straight}) == 1
+        ]
         for _ in range(_FURTHER_ROUNDS if self._unsafe or self._bad_checkpoints else _ROUNDS):
             if not (keys := self._telling(sample, keys)):
                 break
-            again = await self._try(plan)
-            keys = [key for key in keys if again.seen.get(key) == seen.get(key)]
+            repetition = await self._try(plan)
+            keys = [key for key in keys if repetition.seen.get(key) == seen.get(key)]
             if keys:
                 await self._control()
         return self._telling(sample, keys)
 
     def _telling(self, sample: _Sample, keys: Iterable[_Key]) -> list[_Key]:
-        """Those of the keys that no straight run has so, if they say something about the crash."""
+        """Return the keys whose value in `sample` occurs in no straight run, or an empty list if they prove nothing.
+
+        They prove nothing if another order of parallel steps explains them. Unless the crash loses variables, they also
+        prove nothing if none of them is visible outside the run.
+        """
         plan = sample.trial.plan
-        keys = [key for key in keys if all(one.seen.get(key) != sample.seen.get(key) for one in self._straight)]
-        other_calls = {key.spot for key in keys if key.of == "call"}
-        has_cause = any(key.of == "outcome" and key.spot not in other_calls for key in keys)
-        is_other_order = all(one.trial.order != sample.trial.order for one in self._straight)
+        keys = [
+            key for key in keys if all(straight.seen.get(key) != sample.seen.get(key) for straight in self._straight)
+        ]
+        changed_calls = {key.spot for key in keys if key.of == "call"}
+        # A step that got the same arguments but had another outcome is a cause that the order does not explain.
+        has_changed_outcome = any(key.of == "outcome" and key.spot not in changed_calls for key in keys)
+        is_other_order = all(straight.trial.order != sample.trial.order for straight in self._straight)
         if (
             is_other_order
-            and not has_cause
+            and not has_changed_outcome
             and sample.trial.stuck is None
             and any(key.is_from_workflow for key in keys)
         ):
-            return []  # parallel steps ended in another order, and the code may go by that
+            return []  # Parallel steps ended in another order, on which the code is allowed to depend.
         is_visible = plan.loses_variables or any(key.is_visible for key in keys)
         return keys if is_visible else []
 
-    def _told(self, sample: _Sample, key: _Key, *, has_place: bool = True) -> str:
+    def _told(self, sample: _Sample, key: _Key, *, has_location: bool = True) -> str:
+        """Describe how one leaf differs, as in "the result is 1 in a straight run, but 2".
+
+        With `has_location`, the text begins with the file and line of the step call or of the workflow.
+        """
         first = self._straight[0]
-        here, there = ({key.path: one.seen[key]} if key in one.seen else {} for one in (sample, first))
+        actual, expected = (
+            {key.path: compared.seen[key]} if key in compared.seen else {} for compared in (sample, first)
+        )
         call = sample.trial.notes.calls.get(key.spot) or first.trial.notes.calls.get(key.spot)
-        place = defined_at(self._run.workflow.function) if call is None else call.place
-        what = {"result": f"the result{key.path}", "probe": f"probe(){key.path}", "list": f"that {key.path}"}.get(
+        location = defined_at(self._run.workflow.function) if call is None else call.place
+        subject = {"result": f"the result{key.path}", "probe": f"probe(){key.path}", "list": f"that {key.path}"}.get(
             key.of
         )
         if call is not None and key.of == "outcome":
-            what = f"the outcome{key.path} of step {call.name}"
+            subject = f"the outcome{key.path} of step {call.name}"
         elif call is not None:
-            what = (
+            subject = (
                 f"the argument{key.path} of step {call.name}"
                 if key.path
                 else f"the call at position {key.spot.position}"
             )
-        told = f"{what} is {shown(there, key.path)} in a straight run, but {shown(here, key.path)}"
-        return f"{place}: {told}" if has_place else told
+        description = f"{subject} is {shown(expected, key.path)} in a straight run, but {shown(actual, key.path)}"
+        return f"{location}: {description}" if has_location else description
 
     def _lost(self, plan: Plan) -> str:
+        """Return the sentences that name the global variables which a plan loses; empty if it loses none."""
         if not plan.loses_variables:
             return ""
-        told = self._variables.describe(list(self._passed), in_workflow=False)
-        return f" {told} If the variable stands for another system, clear it in testing.Verifier(reset=...)."
+        description = self._variables.describe(list(self._passed), in_workflow=False)
+        return f" {description} If the variable stands for another system, clear it in testing.Verifier(reset=...)."
 
 
 def _when(trial: Trial) -> str:
+    """Return the phrase that names a trial's disturbance in a message."""
     if trial.plan.crash_at is None:
         return "when the run is parked at every wait"
     return f"after a crash at the commit that stores {trial.plan.crash_at}"
 
 
-def _spread(points: list[T], most: int | None) -> list[T]:
-    """At most so many of the points, evenly spread, with the last."""
-    if most is None or len(points) <= most:
+def _spread(points: list[T], limit: int | None) -> list[T]:
+    """Return at most `limit` evenly spaced points, ending with the last. A `limit` of None returns all points."""
+    if limit is None or len(points) <= limit:
         return points
-    return [points[(len(points) * number - 1) // most] for number in range(1, most + 1)]
+    return [points[(len(points) * number - 1) // limit] for number in range(1, limit + 1)]
 
 
 async def _called(function: Any) -> Any:
+    """Call a sync or async function without arguments, and return its result."""
     value = function()
     return await value if inspect.isawaitable(value) else value

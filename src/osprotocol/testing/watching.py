@@ -1,4 +1,12 @@
-"""What is noted of a run that is verified: its steps, the lines that call them, and how its code ends."""
+"""Records what the runs of `verify` do: their step calls, the lines that make those calls, and how their code ends.
+
+A *trial* is one execution of the verified run (`trials.py`). Its worker creates `Watched` attempts instead of plain
+ones, and they write to the trial's `Notes`, which `verification.py` then compares between trials. `Watched` also wraps
+each step's function, to record every try and to call the user's stand-in, if there is one.
+
+A `Spot` is a run's name and a position, and is equal in every trial. A *place* is a ``file:line`` in the user's code.
+`Leaves` is a value flattened for comparison (`leaves.py`).
+"""
 
 from __future__ import annotations
 
@@ -29,11 +37,14 @@ from osprotocol.workflow import StepDefinition, Workflow, running
 
 @dataclass(slots=True)
 class StepCall:
-    """The last try of a step.
+    """The latest try of one step call.
 
     Attributes:
-        outcome: what it returned or raised; None while it has not.
-        returned: the value and what stores it, if it returned.
+        name: the name of the step.
+        place: the line that calls the step.
+        arguments: the arguments, by parameter name.
+        outcome: what the try returned or raised; None until it has ended.
+        returned: the returned value, and the step's definition, which can serialize it; None unless the try returned.
     """
 
     name: str
@@ -44,7 +55,13 @@ class StepCall:
 
 
 class Ending(NamedTuple):
-    """The code of a run, or of one of its chapters or attempts, has returned or raised."""
+    """The end of a workflow's function, in a run or in one of its chapters or attempts. `replays.py` replays each.
+
+    Attributes:
+        workflow: the workflow whose function ended.
+        state: the run's state at that moment.
+        outcome: what the function returned or raised.
+    """
 
     workflow: Workflow[..., Any]
     state: RunState
@@ -53,17 +70,23 @@ class Ending(NamedTuple):
 
 @dataclass(slots=True)
 class Notes:
-    """What is known of the runs of one trial.
+    """What has been recorded about the runs of one trial. It outlasts the trial's simulated crash.
 
     Attributes:
-        stand_ins: what is called in place of a step's function.
-        variables: is told of all code that runs; None if nobody wants to know.
-        starts: by the id of a run that `ctx.start` has started, the place of that call.
-        unrecorded: steps that ran in a process that crashed before it stored their results.
-        repeated: those of them that were executed again.
-        failed: where a try of a step has raised.
-        only_repeats: the name of the one step that is; the others give what they returned before.
-        mismatch: where code and journal disagreed.
+        stand_ins: the functions to call in place of steps, by `key_of` of the step.
+        variables: tracks the global variables of all code that runs; None except in the first trial.
+        only_repeats: the name of the only step that executes again after the crash, while the others return their
+            earlier results; None to repeat all.
+        calls: the latest try of each step call.
+        places: the line that calls each operation.
+        runs: each run's name (see `Watched.start`), by run id.
+        starts: for each run that `ctx.start` started, by its id, the starting run's name and the call's position.
+        endings: each end of a workflow's function. They are recorded only in the first trial.
+        unrecorded: the steps that ran in the crashed process without their outcomes being stored. An entry is removed
+            when its step is reached again.
+        repeated: the unrecorded steps that were executed again.
+        failed: the step calls of which a try has raised.
+        mismatch: a message on the first mismatch between code and journal; None if there was none.
         saves: the checkpoints that the steps save.
     """
 
@@ -82,7 +105,11 @@ class Notes:
     saves: Saves = field(default_factory=Saves)
 
     def may_reuse(self, spot: Spot, before: StepCall) -> bool:
-        """Return whether a step that ran before the crash gives its result again, so that another is tested alone."""
+        """Return whether an unrecorded step returns its earlier result, so that another step is tested in isolation.
+
+        `before` is the step's try from before the crash. In a trial that crashes after a checkpoint, all steps but the
+        one with that checkpoint reuse their results, unless the result is an iterator, which is used up.
+        """
         if self.saves.cut is None:
             return self.only_repeats not in (None, before.name)
         is_used_up = before.returned is not None and isinstance(before.returned[0], Iterator | AsyncIterator)
@@ -90,24 +117,25 @@ class Notes:
 
 
 def outcome_of(error: BaseException | None, result: Any) -> Leaves:
-    """How code ended."""
+    """Return the leaves of how a workflow's function ended: its result, its error, or the end of a chapter."""
     if isinstance(error, ChapterEnded):
         return {"": "the end of a chapter", " (input of the next)": error.data.decode()}
     return leaves_of(result if error is None else error)
 
 
 def defined_at(function: Callable[..., Any]) -> str:
-    """File and line of a function."""
+    """Return the ``file:line`` at which a function is defined, ignoring its decorators' wrappers."""
     code = inspect.unwrap(function).__code__
     return f"{code.co_filename}:{code.co_firstlineno}"
 
 
 class Placed(Attempt):
-    """An attempt that knows which of the user's lines asks for each position.
+    """An attempt that records which line of the user's code calls the operation at each position.
 
     Attributes:
-        run: the name of its run and chapter, which is the same in every trial.
-        last_place: the line of the newest operation.
+        places: the line of each operation. A subclass must set this.
+        run: the name of the run and its chapter, which is the same in every trial.
+        last_place: the line of the newest operation; None before the first.
     """
 
     places: dict[Spot, str]
@@ -115,27 +143,37 @@ class Placed(Attempt):
     last_place: str | None = None
 
     def __init__(self, worker: Host, workflow: Workflow[..., Any], state: RunState, replay: History) -> None:
-        super().__init__(worker, workflow, state, replay)  # the name of that parameter is released
+        # This override exists only to keep the released parameter name `replay`.
+        super().__init__(worker, workflow, state, replay)
 
     def enter(self, call: CallSite) -> Branch:
-        """Note the line of the operation that begins."""
+        """Record the caller's line. The runtime calls this at the beginning of each operation of ``ctx``."""
         branch = super().enter(call)
+        # `call[1]` is the code object of the caller. The new operation takes the next position in its branch.
         if owner_of(call[1].co_filename) != "ours":
             self.last_place = self.places[Spot(self.run, f"{branch.prefix}{branch.count + 1}")] = location_of(call)
         return branch
 
     def place_at(self, position: str) -> str:
-        """The line that asks for a position, or for the map or the hosted code that it is in."""
+        """Return the line that calls the operation at a position, or the enclosing map or hosted code.
+
+        If neither is known, return the line of the newest operation, or else that of the workflow's definition.
+        """
         while position and Spot(self.run, position) not in self.places:
             position = position.rpartition(".")[0]
         return self.places.get(Spot(self.run, position)) or self.last_place or defined_at(self.claim.workflow.function)
 
 
+# Old releases only: this class is importable by users, so it keeps the former attribute names of `Attempt`.
 add_old_members(Placed)
 
 
 class Watched(Placed):
-    """An attempt that takes notes, and calls stand-ins."""
+    """An attempt that records its steps and its ending in `Notes`, and calls stand-ins in place of steps.
+
+    The runtime calls `start`, `_stop_for` and `has_ended`, which override methods of `Attempt`, and the hook
+    `intercept` before it executes a step.
+    """
 
     def __init__(
         self, notes: Notes, worker: Host, workflow: Workflow[..., Any], state: RunState, replay: History
@@ -147,56 +185,64 @@ class Watched(Placed):
             notes.variables.add_workflow(workflow.function)
 
     def start(self, code: Coroutine[Any, Any, Any]) -> None:
-        """Name the run, whose journal has been read now."""
-        state, runs = self.claim.state, self._notes.runs
-        started_at = self._notes.starts.get(state.id, "")
-        above = started_at if state.parent_id is None else f"{runs[state.parent_id]}/{state.position}"
-        self.run = runs[state.id] = f"{above}@{self.history.chapter}"
+        """Name the run, and start its code. The chapter is known at this point, because the journal has been read.
+
+        The name is the path from the verified run. That run is ``@0`` in chapter 0, and a run that it starts at
+        position 2 is ``@0/2@0``.
+        """
+        state, name_by_run_id = self.claim.state, self._notes.runs
+        start_path = self._notes.starts.get(state.id, "")
+        path = start_path if state.parent_id is None else f"{name_by_run_id[state.parent_id]}/{state.position}"
+        self.run = name_by_run_id[state.id] = f"{path}@{self.history.chapter}"
         super().start(code)
 
     def _stop_for(self, difference: Difference) -> None:
-        """Note where code and journal disagree."""
+        """Record the first mismatch between code and journal, and stop the run as usual."""
         self._notes.mismatch = self._notes.mismatch or f"{self.place_at(difference.key)}: {difference.text}"
         super()._stop_for(difference)
 
     def has_ended(self, error: BaseException | None, result: Any) -> None:
-        """Note how the code has ended, if it was not told to."""
-        was_told = self.claim.is_over or self.cancellation.is_delivered or self.diagnostics.error
-        if self._notes.variables is not None and not was_told:
+        """Record the outcome of the workflow's function, unless it was unwound, cancelled or misused its context."""
+        was_interrupted = self.claim.is_over or self.cancellation.is_delivered or self.diagnostics.error
+        if self._notes.variables is not None and not was_interrupted:
             self._notes.endings.append(Ending(self.claim.workflow, self.claim.state, outcome_of(error, result)))
         super().has_ended(error, result)
 
     def _place_of(self, step: RunningStep) -> str:
         """Return the line that calls a step. For an undo it is that of `Saga.undo`, whose position is in its key."""
+        # An undo's idempotency key ends with the position of that call.
         origin = step.idempotency_key.rpartition(":")[2]
         is_undo = Spot(self.run, step.position) not in self.places and Spot(self.run, origin) in self.places
         return self.place_at(origin if is_undo else step.position)
 
     def _intercept(self, definition: StepDefinition) -> StepDefinition:
+        """Return the definition to execute for a step: one whose function records each try and uses any stand-in."""
         stand_in = _stand_in_for(definition.function, self._notes.stand_ins)
         if stand_in is not None:
+            # A stand-in runs in this process and without the step's transaction.
             definition = replace(definition, options=replace(definition.options, process=False, transaction=None))
         elif definition.options.process:
+            # The function runs in another process, so it cannot be wrapped. The hook `around` runs in this one.
             return replace(definition, around=functools.partial(self._around_process, definition))
         function = stand_in or definition.function
         is_async = definition.is_async if stand_in is None else inspect.iscoroutinefunction(stand_in)
 
-        async def finish(attempted: _Try, value: Any) -> Any:
+        async def finish(step_try: _Try, value: Any) -> Any:
             try:
-                return attempted.returned(await value if inspect.isawaitable(value) else value)
+                return step_try.returned(await value if inspect.isawaitable(value) else value)
             except Exception as error:
-                attempted.raised(error)
+                step_try.raised(error)
                 raise
 
         @functools.wraps(definition.function)
         def call(*args: Any, **kwargs: Any) -> Any:
-            attempted = _Try(self, definition, stand_in is None, args, kwargs)
+            step_try = _Try(self, definition, stand_in is None, args, kwargs)
             try:
-                value = function(*args, **kwargs) if attempted.known is None else attempted.known[0]
+                value = function(*args, **kwargs) if step_try.known is None else step_try.known[0]
             except Exception as error:
-                attempted.raised(error)
+                step_try.raised(error)
                 raise
-            return finish(attempted, value) if is_async or inspect.iscoroutine(value) else attempted.returned(value)
+            return finish(step_try, value) if is_async or inspect.iscoroutine(value) else step_try.returned(value)
 
         return replace(definition, function=call, is_async=is_async)
 
@@ -208,25 +254,40 @@ class Watched(Placed):
         *args: Any,
         **kwargs: Any,
     ) -> tuple[bytes, Any]:
-        attempted = _Try(self, definition, False, args, kwargs)  # it cannot change the variables of this process
+        """Record one try of a step with ``process=True``, and return its result as JSON and as a value.
+
+        `execute` runs the step in its process. It is not called if the result from before the crash is reused.
+        """
+        # False skips the tracking of variables, because another process cannot change those of this one.
+        step_try = _Try(self, definition, False, args, kwargs)
         try:
-            known = attempted.known
-            data, value = await execute(*args, **kwargs) if known is None else definition.result.dump(known[0])
+            earlier_result = step_try.known
+            data, value = (
+                await execute(*args, **kwargs) if earlier_result is None else definition.result.dump(earlier_result[0])
+            )
         except Exception as error:
-            attempted.raised(error)
+            step_try.raised(error)
             raise
-        return data, attempted.returned(value)
+        return data, step_try.returned(value)
 
 
 class _Try:
-    """One call of a step's function, on any thread.
+    """Records one call of a step's function, on any thread. Create it first, then call `returned` or `raised`.
+
+    `tracks_variables` is False for a stand-in and for a step in another process.
 
     Attributes:
-        known: what it returned before the crash, if it is not to be executed again.
+        known: the `StepCall.returned` from before the crash, if its value is to be returned without executing the
+            function; otherwise None.
     """
 
     def __init__(
-        self, attempt: Watched, definition: StepDefinition, is_real: bool, args: tuple[Any, ...], kwargs: dict[str, Any]
+        self,
+        attempt: Watched,
+        definition: StepDefinition,
+        tracks_variables: bool,
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
     ) -> None:
         notes, step = attempt._notes, cast(RunningStep, running.get())
         spot = Spot(attempt.run, step.position)
@@ -235,13 +296,13 @@ class _Try:
         self._call = StepCall(step.name, attempt._place_of(step), leaves_of(_named(definition, args, kwargs)))
         notes.calls[spot] = self._call
         notes.saves.watch(spot, step)
-        before = notes.unrecorded.pop(spot, None)
+        unrecorded_call = notes.unrecorded.pop(spot, None)
         self.known = None
-        if before is not None and notes.may_reuse(spot, before):
-            self.known = before.returned
-        if before is not None and self.known is None:
+        if unrecorded_call is not None and notes.may_reuse(spot, unrecorded_call):
+            self.known = unrecorded_call.returned
+        if unrecorded_call is not None and self.known is None:
             notes.repeated[spot] = self._call
-        variables = notes.variables if is_real else None
+        variables = notes.variables if tracks_variables else None
         self._ended = None if variables is None else variables.watch_step(definition.function, step.name)
 
     def returned(self, value: Any) -> Any:
@@ -260,6 +321,7 @@ class _Try:
 
 
 def _named(definition: StepDefinition, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[Any, Any]:
+    """Return a call's arguments by parameter name. If they cannot be bound, positional ones are keyed by index."""
     try:
         return dict(inspect.Signature(parameters_of(definition.function)).bind(*args, **kwargs).arguments)
     except (TypeError, ValueError):  # the call fails, or the function has no signature
@@ -267,14 +329,21 @@ def _named(definition: StepDefinition, args: tuple[Any, ...], kwargs: dict[str, 
 
 
 def key_of(function: Any) -> Any:
-    """What a step is known by among the stand-ins, with or without `@step` and options."""
+    """Return the key of a step among the stand-ins, which is the same with or without `@step` and options.
+
+    The key of a bound method also identifies its object.
+    """
     if isinstance(function, MethodType):
         return id(function.__self__), key_of(function.__func__)
     return id(inspect.unwrap(function))
 
 
 def _stand_in_for(function: Any, stand_ins: Mapping[Any, Callable[..., Any]]) -> Callable[..., Any] | None:
-    found = stand_ins.get(key_of(function))
-    if found is None and isinstance(function, MethodType) and key_of(function.__func__) in stand_ins:
+    """Return the stand-in for a step's function; None if it has none.
+
+    A stand-in for a method of a class applies to all its objects, and is bound to the object of the call.
+    """
+    stand_in = stand_ins.get(key_of(function))
+    if stand_in is None and isinstance(function, MethodType) and key_of(function.__func__) in stand_ins:
         return MethodType(stand_ins[key_of(function.__func__)], function.__self__)
-    return found
+    return stand_in
