@@ -60,7 +60,7 @@ _TOKEN_HINTS = (
 )  # fmt: skip
 """Every match of `_TOKEN` contains one of these or "bearer ". Most texts have none, and skip the regular expression.
 
-A new token format must be added here and to `_PARTIAL_TOKEN` too.
+A new token format must be added here, and to `_TOKEN_PREFIX` or `_PARTIAL_TOKEN` too.
 """
 _WORDS = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+|[0-9]+")
 """Matches each word of a name in camelCase, snake_case or kebab-case."""
@@ -261,17 +261,25 @@ def is_declared_secret(branches: list[Schema]) -> bool:
     return any(branch.get("format") == "password" or branch.get("writeOnly") is True for branch in branches)
 
 
+_LAST_WORD = re.compile(r"(?<![\w.-])[\w.-]++\Z")
+"""Matches the characters at the end of a text that a token with a prefix can consist of."""
+_TOKEN_PREFIX = re.compile(
+    r"\b(?:osp_|sk-|[sr]k_(?:live|test)_|gh[pousr]_|github_|glpat-|AKIA|ASIA|AIza|xox[abeoprs]-|eyJ)"
+)
+"""Matches the start of a possible `_TOKEN` inside `_LAST_WORD`.
+
+As one pattern, the two would scan a word again from each prefix in it, which takes quadratic time.
+"""
 _PARTIAL_TOKEN = re.compile(
     r"""
-      \b(?:osp_|sk-|[sr]k_(?:live|test)_|gh[pousr]_|github_|glpat-|AKIA|ASIA|AIza|xox[abeoprs]-|eyJ)[\w.-]*\Z
-    | \bcode=[0-9a-z]*\Z
+      \bcode=[0-9a-z]*\Z
     | -----[A-Z0-9\ ]*-{0,5}\Z
     | ://[^\s/:@"'<>]{1,100}:[^\s/@"'<>]*\Z
     | (?i:\bbearer\ [a-z0-9._~+/=-]*)\Z
     """,
     re.VERBOSE,
 )
-"""Matches the start of a possible `_TOKEN` at the end of a text."""
+"""Matches the start of any other possible `_TOKEN` at the end of a text."""
 _PARTIAL_QUOTED_SECRET = re.compile(_SECRET_LABEL + r"(?:\"[^\"]*|'[^']*)\Z")
 """Matches a labelled secret at the end of a text, whose closing quote has not arrived yet."""
 _CONTEXT_CHARACTERS = 150
@@ -313,9 +321,9 @@ class StreamRedactor:
         ends_in_secret = bool(unfinished_starts)
         # So is text that may become a secret.
         if may_have_token:
-            unfinished_starts += _partial_starts(_PARTIAL_TOKEN, text)
+            unfinished_starts += _partial_starts(text, _prefix_in_last_word(text), _PARTIAL_TOKEN.search(text))
         if self._fully:
-            unfinished_starts += _partial_starts(_PARTIAL_QUOTED_SECRET, text)
+            unfinished_starts += _partial_starts(text, _PARTIAL_QUOTED_SECRET.search(text))
         safe_end = min(unfinished_starts, default=len(text))
 
         # Emit the text from `position` up to `safe_end`, with a mask for each secret.
@@ -340,9 +348,14 @@ class StreamRedactor:
         return output
 
 
-def _partial_starts(pattern: re.Pattern[str], text: str) -> list[int]:
+def _prefix_in_last_word(text: str) -> re.Match[str] | None:
+    last_word = _LAST_WORD.search(text)
+    return None if last_word is None else _TOKEN_PREFIX.search(text, last_word.start())
+
+
+def _partial_starts(text: str, *matches: re.Match[str] | None) -> list[int]:
     """Return a list of the index at which an unfinished secret begins; empty if there is none, or it is too long."""
-    match = pattern.search(text)
-    if match is None or len(text) - match.start() > _MAX_SECRET_CHARACTERS:
+    start = min((match.start() for match in matches if match is not None), default=None)
+    if start is None or len(text) - start > _MAX_SECRET_CHARACTERS:
         return []
-    return [match.start()]
+    return [start]

@@ -3,21 +3,21 @@
 from __future__ import annotations
 
 import json
+import time
+from collections.abc import Callable
 from datetime import timedelta
 from typing import Any
 
 import pytest
 
 from osprotocol._lifecycle.schema import problems_in
-from osprotocol._values.redaction import redact_text
+from osprotocol._values.redaction import StreamRedactor, redact_text
 from osprotocol.errors import StorageFullError
 from osprotocol.server.auth.authenticator import Authenticator
 from tests.server.routes.samples import call
 from tests.server.security.world import RawStream, World, world
 
 pytestmark = pytest.mark.slow
-
-MEGABYTE = 1_048_576
 
 
 # ------------------------------------------------------------------------ limited tokens
@@ -122,13 +122,35 @@ async def test_a_session_reads_while_nothing_can_be_written(monkeypatch: pytest.
 # -------------------------------------------------------------------------- slow texts
 
 
+def cpu_time_s(clean: Callable[[str], str], text: str) -> float:
+    """Return this thread's CPU time for a call, in the best of five rounds of at least 5 ms."""
+    rounds_s = []
+    for _ in range(5):
+        began_s, spent_s, calls = time.thread_time(), 0.0, 0
+        while spent_s < 0.005:
+            clean(text)
+            spent_s, calls = time.thread_time() - began_s, calls + 1
+        rounds_s.append(spent_s / calls)
+    return min(rounds_s)
+
+
+@pytest.mark.parametrize(
+    "clean",
+    [lambda text: redact_text(text, fully=True), lambda text: StreamRedactor(fully=True).add(text)],
+    ids=["whole", "streamed"],
+)
 @pytest.mark.parametrize(
     "piece", ["eyJ-", "a-", "a_", "osp_a", "sk-", "password", "password='", "://a:", "-----BEGIN A "]
 )
-def test_no_text_is_slow_to_clean(piece: str) -> None:
-    """A megabyte of anything is cleaned in time in proportion to its length: else one log line stops the server."""
-    text = piece * (MEGABYTE // len(piece))
-    assert len(redact_text(text, fully=True)) > 0
+def test_no_text_is_slow_to_clean(piece: str, clean: Callable[[str], str]) -> None:
+    """The work is in proportion to the length: else one log line stops the server.
+
+    The steps of a regular expression cannot be counted, so this compares CPU time, to which other processes add little.
+    A text 64 times as long costs 64 times as much, or 4,096 times with a quadratic pattern. The limit is midway.
+    """
+    # Without the first two words, a text may skip the patterns. The end makes those fail that have come so far.
+    short, long = (f"eyJ token {piece * (length // len(piece))} !" for length in (500, 64 * 500))
+    assert cpu_time_s(clean, long) / cpu_time_s(clean, short) < 512
 
 
 @pytest.mark.parametrize(
