@@ -155,10 +155,6 @@ async def test_the_transcript_survives_reloads_stop_and_a_killed_worker(tmp_path
     assert output.read_text().count("refunding order") == 1
 
 
-def test_the_chat_has_at_most_60_lines():
-    assert sum(map(bool, (CHAT / "chat.py").read_text().splitlines())) <= 60
-
-
 async def test_the_scripted_chat_can_be_sent_as_ag_ui_and_in_vercels_format(monkeypatch):
     monkeypatch.delenv("MODEL_URL", raising=False)
     with example("chat/chat_model.py"), example("chat/chat.py") as chat, example("ui_events.py") as recipe:

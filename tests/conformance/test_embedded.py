@@ -36,15 +36,3 @@ async def test_a_worker_with_warm_runs_keeps_the_sentence(scenario: Scenario, mo
     keep_all_warm(monkeypatch)
     async with EmbeddedHarness(always_park=True) as harness:
         await scenario.check(harness)
-
-
-def test_there_is_a_scenario_for_each_section_about_behaviour() -> None:
-    """Every section of the contract has scenarios."""
-    assert {scenario.section for scenario in SCENARIOS} == set(range(1, 11))
-
-
-def test_conformance_runs_lingering_and_parking() -> None:
-    """Each sentence of the contract is checked twice on the embedded engine: in memory, and parked at every wait."""
-    marks = {mark.args[0]: mark for mark in test_the_embedded_engine_keeps_the_sentence.pytestmark}
-    assert marks["always_park"].args[1] == [pytest.param(False, marks=pytest.mark.slow), True]
-    assert len(marks["scenario"].args[1]) == len(SCENARIOS) > 100

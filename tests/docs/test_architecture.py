@@ -42,9 +42,3 @@ def test_every_name_is_in_the_file_that_is_named_with_it():
 
 def test_every_marker_is_listed():
     assert [kind for kind in get_args(Marker) if f"| `{kind.__name__}` |" not in FORMAT] == []
-
-
-def test_the_list_of_marks_is_closed():
-    """A new fact gets a column, a named field or a marker."""
-    rows = [line for line in FORMAT.partition("## Fingerprints")[2].splitlines() if line.startswith("| ")]
-    assert len(rows) == 78

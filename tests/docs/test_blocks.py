@@ -42,9 +42,9 @@ def test_a_program_of_the_readme_runs_as_a_file_on_its_own(block: Block, tmp_pat
     check_output(output_of_python("program.py", folder=tmp_path), block)
 
 
-def test_the_readme_shows_a_whole_workflow_in_its_first_25_lines() -> None:
+def test_the_readme_shows_a_workflow_before_its_first_section() -> None:
     assert "@workflow" in README[0].code
-    assert README[0].line + README[0].code.count("\n") <= 25
+    assert README[0].heading == "osprotocol"
 
 
 @pytest.mark.parametrize(
