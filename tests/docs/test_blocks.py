@@ -12,15 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.docs.blocks import (
-    DOCUMENTS,
-    PYTHON,
-    README,
-    Block,
-    all_blocks,
-    check_output,
-    output_of_python,
-)
+from tests.docs.blocks import DOCUMENTS, PYTHON, README, Block, all_blocks, check_output, output_of_python
 from tests.files import ROOT
 from tests.patience import PATIENCE_S
 

@@ -13,13 +13,7 @@ import pytest
 from osprotocol import Context, RunStatus, testing, workflow
 from osprotocol._engine.runs import chapters
 from osprotocol._foundation import limits
-from tests.engine.runs.chapters import (
-    CHECKS,
-    Check,
-    chat,
-    echo,
-    engine_of,
-)
+from tests.engine.runs.chapters import CHECKS, Check, chat, echo, engine_of
 
 
 @workflow(name="chapters.endless")

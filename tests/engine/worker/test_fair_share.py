@@ -5,16 +5,7 @@ from __future__ import annotations
 import pytest
 
 from osprotocol._engine.worker import fair_share
-from tests.engine.worker.fair_shares import (
-    BATCHES,
-    RUNS,
-    check_shares,
-    children,
-    gate,
-    page,
-    pages,
-    workers,
-)
+from tests.engine.worker.fair_shares import BATCHES, RUNS, check_shares, children, gate, page, pages, workers
 from tests.processes.waiting import until
 
 

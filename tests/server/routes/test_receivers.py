@@ -13,14 +13,7 @@ from osprotocol._services.webhooks.receivers import Receiver
 from osprotocol.errors import RunFailedError
 from osprotocol.server.routes.receivers import value_at
 from osprotocol.server.serve import make_known
-from tests.server.routes.senders import (
-    SECRET,
-    SIGN,
-    calls,
-    github,
-    now_of,
-    standard,
-)
+from tests.server.routes.senders import SECRET, SIGN, calls, github, now_of, standard
 from tests.server.security.world import World, world
 
 EVENT = {"id": "evt_1", "type": "paid", "data": {"object": {"metadata": {"order": "7"}}}}
