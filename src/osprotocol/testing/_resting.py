@@ -189,7 +189,7 @@ class RestingClock(VirtualClock):
 
     @contextmanager
     def called_from(self, thread: int) -> Iterator[None]:
-        """Note that a thread waits for the fixture, so that its event loop cannot execute runs."""
+        """Mark a thread as blocked in a call of the fixture, so that its guests count as unable to execute runs."""
         self._calling_threads.append(thread)
         try:
             yield
@@ -297,4 +297,5 @@ class RestingClock(VirtualClock):
             self._fire_next()
 
     async def _jump(self) -> None:
+        """Make the automatic jump also wait for the guests, which `VirtualClock` does not watch."""
         await self.skip(lambda: not self._holds)

@@ -119,7 +119,7 @@ class _TestRoute(ConnectedRoute):
                     await (clock.settle() if was_resting else clock.settle_briefly())
 
     def catch_up(self) -> None:
-        """Let the runs move that had to wait for the test's connections."""
+        """Let the runs move with an empty call, if an earlier call could not lend Django's connections."""
         if self._is_behind:
             self.call(lambda _: asyncio.sleep(0))
 

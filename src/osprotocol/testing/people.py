@@ -208,6 +208,7 @@ class People:
                 await self._show(client, clock, request)
 
     async def _show(self, client: Client, clock: VirtualClock, request: Request) -> None:
+        """Show a request to each person who may answer it and has not seen this revision. Schedule the answers."""
         for person in list(self._person_by_name.values()):
             has_seen = any((seen.id, seen.revision) == (request.id, request.revision) for seen in person.shown)
             if has_seen or not await is_for(engine_of(client), request, person.name):

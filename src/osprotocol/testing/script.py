@@ -120,6 +120,7 @@ class Script:
         return False
 
     async def _show(self, client: Client, now: int, state: RequestState) -> None:
+        """Show a request to each person who may answer it and has not seen this revision. Schedule the answers."""
         for person in self.persons:
             if any((seen.id, seen.revision) == (state.id, state.revision) for seen in person.shown):
                 continue

@@ -287,6 +287,7 @@ class Trial:
                 self._named.add(point.name)
 
     def _on_group(self, batch: CommitBatch) -> None:
+        """Record a finished commit's states and events and notify the engine, unless the process is frozen."""
         if self._is_frozen:
             # Notify nobody of the failed commit, so that the running steps continue to their end.
             batch.operations.clear()

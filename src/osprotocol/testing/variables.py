@@ -242,6 +242,7 @@ class _Walk:
                     self._attribute(value, slot.__name__, f"{name}.{slot.__name__}", place, names)
 
     def _function(self, function: FunctionType) -> None:
+        """Record the globals and closure cells that a user's function mentions, and queue what it imports."""
         code = function.__code__
         # Library code is not searched, but it may be a decorator's wrapper around a function of the user.
         if owner_of(code.co_filename) != "user":

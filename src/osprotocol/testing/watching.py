@@ -187,8 +187,8 @@ class Watched(Placed):
     def start(self, code: Coroutine[Any, Any, Any]) -> None:
         """Name the run, and start its code. The chapter is known at this point, because the journal has been read.
 
-        The name is the path from the verified run. That run is ``@0`` in chapter 0, and a run that it starts at
-        position 2 is ``@0/2@0``.
+        The name is the path from the verified run. That run is ``@1`` in its first chapter, and a run that it starts at
+        position 2 is ``@1/2@1``.
         """
         state, name_by_run_id = self.claim.state, self._notes.runs
         start_path = self._notes.starts.get(state.id, "")
@@ -209,7 +209,7 @@ class Watched(Placed):
         super().has_ended(error, result)
 
     def _place_of(self, step: RunningStep) -> str:
-        """Return the line that calls a step. For an undo it is that of `Saga.undo`, whose position is in its key."""
+        """Return the line that calls a step. For an undo, that is the `Saga.undo` call that registered it."""
         # An undo's idempotency key ends with the position of that call.
         origin = step.idempotency_key.rpartition(":")[2]
         is_undo = Spot(self.run, step.position) not in self.places and Spot(self.run, origin) in self.places
