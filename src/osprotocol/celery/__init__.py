@@ -9,6 +9,7 @@ Each message becomes a run, which ``osp worker --celery`` hands to Celery's own 
 
 from osprotocol.celery._requirements import check_celery
 
+# Check before the import below, so that a missing or unsupported Celery causes a clear error.
 check_celery()
 
 from osprotocol.celery._transport import Transport  # noqa: E402

@@ -1,4 +1,10 @@
-"""`Beat`: sends the tasks of `beat_schedule`, once for all workers."""
+"""Sends Celery's periodic tasks from the workers, in place of ``celery beat``.
+
+An entry is one item of Celery's setting `beat_schedule`. For each entry, `Beat` defines a task of this library that
+sends the entry's message, so the message is sent once however many workers run. If the entry's timing can be written as
+a rule (a cron expression or an interval), that task gets a declared schedule and the engine starts it. Any other entry
+is custom: `_bridge.py` calls `Beat.ask` in a loop to find out when it is due.
+"""
 
 from __future__ import annotations
 
@@ -24,25 +30,36 @@ from osprotocol.errors import ScheduleNotFoundError
 T = TypeVar("T")
 _log = logging.getLogger("osprotocol")
 _KEEP = timedelta(hours=1)
+"""How long the runs that send entries are kept."""
 _WAIT = "celery-wait"
+"""The label of a custom entry's run that holds the seconds to wait before the entry's schedule is checked again."""
 _LAST_AT = "celery-last-at"
-"""Keeps the keys of a custom entry's messages unique: if it is removed and comes back, its runs have the same IDs."""
+"""The label of a custom entry's run that holds the time of the previous run.
+
+It keeps the idempotency keys of the entry's messages unique. If an entry is removed and added again, its new runs have
+the same IDs as the deleted ones.
+"""
 _FIRST = "first"
-"""The key of the run that sends nothing, and from which a custom entry counts."""
+"""The idempotency key of a custom entry's first run, which sends nothing and only records a starting time."""
 
 
-def rule_of(when: Any) -> str | timedelta | None:
-    """Return the rule that means the same as a schedule of Celery, if there is one."""
-    if getattr(when, "nowfun", None) is not None:
+def rule_of(schedule: Any) -> str | timedelta | None:
+    """Return the cron expression or interval that is equivalent to a Celery schedule, or None if there is none.
+
+    For example, ``crontab(minute=0, hour=2)`` becomes ``"0 2 * * *"``. Solar schedules and subclasses have no rule.
+    """
+    # `nowfun` gives a schedule a clock of its own, which a rule cannot follow.
+    if getattr(schedule, "nowfun", None) is not None:
         return None
-    if type(when) is schedules.schedule:
-        return None if when.relative or when.seconds % 1 else when.run_every or None
-    if type(when) is not schedules.crontab or when.app.conf.beat_cron_starting_deadline is not None:
+    if type(schedule) is schedules.schedule:
+        return None if schedule.relative or schedule.seconds % 1 else schedule.run_every or None
+    if type(schedule) is not schedules.crontab or schedule.app.conf.beat_cron_starting_deadline is not None:
         return None
-    fields = when.minute, when.hour, when.day_of_month, when.month_of_year, when.day_of_week
-    texts = [_field(sorted(one), size) for one, size in zip(fields, (60, 24, 31, 12, 7), strict=True)]
-    # With a day and a weekday, Celery needs both to match, and cron either.
-    return " ".join(texts) if "*" in (texts[2], texts[4]) and hasattr(when.tz, "key") else None
+    fields = schedule.minute, schedule.hour, schedule.day_of_month, schedule.month_of_year, schedule.day_of_week
+    cron_fields = [_field(sorted(values), size) for values, size in zip(fields, (60, 24, 31, 12, 7), strict=True)]
+    # If both the day of the month and the weekday are restricted, Celery needs both to match, but cron only one. The
+    # zone must also have an IANA name, which a `ZoneInfo` has in `key`.
+    return " ".join(cron_fields) if "*" in (cron_fields[2], cron_fields[4]) and hasattr(schedule.tz, "key") else None
 
 
 def _field(values: list[int], size: int) -> str:
@@ -52,13 +69,17 @@ def _field(values: list[int], size: int) -> str:
 
 
 def workflow_name(app: Any, entry_name: str) -> str:
-    """Return the name of the task that sends an entry, which is also that of its schedule."""
+    """Return the name of the task that sends an entry, ``beat.APP.ENTRY``. The task's schedule has the same name."""
     prefix = name_for(f"beat.{app.main or 'celery'}.")
     return name_for(f"{prefix}{entry_name}")
 
 
 def entries_of(app: Any) -> dict[str, Any]:
-    """Return the entries that workers send, by name."""
+    """Return the entries that workers send, as Celery's `ScheduleEntry` objects by name.
+
+    The result includes Celery's built-in entries, such as the cleanup of the result backend. It is empty if the
+    settings name a custom scheduler, since ``celery beat`` then sends everything.
+    """
     if has_own_scheduler(app):
         return {}
     scheduler = Scheduler(app, lazy=True)
@@ -68,28 +89,34 @@ def entries_of(app: Any) -> dict[str, Any]:
 
 
 def _has_table() -> bool:
+    """Return whether django-celery-beat, which keeps periodic tasks in a database table, is an installed app."""
     apps = django_apps()
     return apps is not None and bool(apps.is_installed("django_celery_beat"))
 
 
 def _needs_table(entry: Any) -> bool:
-    """Return whether an entry has fields of django-celery-beat, such as `one_off`."""
+    """Return whether an entry has fields that only django-celery-beat understands, such as `one_off`."""
     return _has_table() and bool(dict(entry).keys() - signature(ScheduleEntry).parameters.keys())
 
 
 def _handlers_of(signal: Any) -> list[Any]:
-    """Return the application's handlers of a signal."""
+    """Return the handlers that are connected to a Celery signal, except those of this package."""
     handlers = signal._live_receivers(None)
     return [handler for handler in handlers if not str(handler.__module__).startswith(f"{__package__}.")]
 
 
 def _prepares_workers(handler: Any) -> bool:
-    """Return whether every worker calls a handler. Other handlers of `beat_init` may rely on there being one beat."""
-    starts = signals.celeryd_init, signals.worker_init, signals.worker_process_init
-    return any(handler in _handlers_of(signal) for signal in starts)
+    """Return whether a handler is also connected to a signal that Celery sends when a worker starts.
+
+    Such a handler of `beat_init` is safe to call in every worker. Other handlers may rely on there being a single beat
+    process.
+    """
+    worker_start_signals = signals.celeryd_init, signals.worker_init, signals.worker_process_init
+    return any(handler in _handlers_of(signal) for signal in worker_start_signals)
 
 
 def _warn_of_what_needs_beat(app: Any) -> None:
+    """Log a warning for each part of the application that works only with ``celery beat``."""
     if _has_table():
         _log.warning(
             "workers do not read the table of django-celery-beat: if you use it, keep 'celery beat -S django' running"
@@ -112,12 +139,14 @@ class _Sender(Scheduler):
     _error: Exception | None = None
 
     def send(self, entry: Any, key: str) -> None:
-        headers = dict(entry.options.get("headers") or {})  # monitors write into them
+        """Send the entry's message with the idempotency key `key`, and raise the error if that fails."""
+        headers = dict(entry.options.get("headers") or {})  # Copy the headers, because monitors write into them.
         if _has_table():
-            headers["periodic_task_name"] = entry.name  # as django-celery-beat does, for django-celery-results
-        keyed = copy(entry)
-        keyed.options = entry.options | {KEY: key, "headers": headers}
-        self.apply_entry(keyed, producer=None)
+            # django-celery-beat sets this header too, and django-celery-results reads it.
+            headers["periodic_task_name"] = entry.name
+        keyed_entry = copy(entry)
+        keyed_entry.options = entry.options | {KEY: key, "headers": headers}
+        self.apply_entry(keyed_entry, producer=None)
         if self._error is not None:
             raise self._error
 
@@ -125,15 +154,15 @@ class _Sender(Scheduler):
         try:
             return super().apply_async(*args, **options)
         except Exception as error:
-            self._error = error  # `apply_entry` only logs it
+            self._error = error  # `apply_entry` only logs the error, so keep it for `send` to raise.
             raise
 
 
 class Beat:
-    """Defines a task for each entry. Most have a declared schedule.
+    """Defines a task for each entry of a Celery application. The task sends the entry's message.
 
     Attributes:
-        custom: the other entries, such as solar ones and subclasses, which `ask` must be called for.
+        custom: the entries that have no rule, each with its task. The caller must poll them with `ask`.
     """
 
     def __init__(self, app: Any) -> None:
@@ -141,6 +170,7 @@ class Beat:
         self._prefix = workflow_name(app, "")
         self._scheduler = Scheduler(app, schedule=entries_of(app), lazy=True)
         self._uncalled_handlers = list(filter(_prepares_workers, _handlers_of(signals.beat_init)))
+        """The handlers of `beat_init` that this worker has yet to call before its first send."""
         self._init_lock = threading.Lock()
         if not has_own_scheduler(app):
             _warn_of_what_needs_beat(app)
@@ -149,7 +179,9 @@ class Beat:
             self._define(entry)
 
     def _define(self, entry: Any) -> None:
-        async def send(is_due: bool = True) -> None:  # async, so that it needs no room in the pool
+        """Define the task that sends an entry, with a declared schedule if the entry has a rule."""
+
+        async def send(is_due: bool = True) -> None:  # An async step does not wait for a free slot in Celery's pool.
             """Send a periodic task of Celery."""
             if is_due:
                 step = current_step()
@@ -160,19 +192,22 @@ class Beat:
         title = title_for(str(entry.name))
         rule = rule_of(entry.schedule)
         zone = entry.schedule.tz if isinstance(rule, str) else None
+        # The last run of a custom entry records when it was last due, so it must not expire. `ask` prunes those runs.
         keep = None if rule is None else _KEEP
         defined = osprotocol.task(name=name, title=title, queue=OWN_QUEUE, schedule=rule, zone=zone, keep=keep)(send)
         if rule is None:
             self.custom.append((entry, defined))
 
     def _send(self, entry: Any, key: str) -> None:
-        # Not at the start, so that Celery's worker is the first to take what a handler needs, such as a port.
+        # Call the handlers only at the first send. Celery's worker calls them when it starts, and must be the first to
+        # take what they need, such as a port.
         with self._init_lock:
             while self._uncalled_handlers:
                 self._call_handler(self._uncalled_handlers.pop(0))
         _Sender(self._app, lazy=True).send(entry, key)
 
     def _call_handler(self, handler: Any) -> None:
+        """Call a handler of `beat_init` with the arguments that ``celery beat`` would pass."""
         service = Service(self._app)
         service.scheduler = self._scheduler
         try:
@@ -181,45 +216,61 @@ class Beat:
             _log.exception("the handler %r of beat_init failed", handler)
 
     async def ask(self, client: Client, entry: Any, send: Task[..., None, Any]) -> float:
-        """Start a run if a custom entry is due, and return when to ask again. Its last run says when it last was."""
+        """Start the task `send` if a custom entry is due, and return the seconds until the next check.
+
+        Every worker calls this. The workers share no state except the newest run of `send`, whose creation time is when
+        the entry was last due.
+        """
         runs = (await client.runs(workflow=send.name, limit=1)).items
         if not runs:
+            # The argument is `is_due`: the first run sends nothing.
             await client.start(send.with_options(key=_FIRST), False)
             return 0
         if runs[0].ended_at is None:
+            # The newest run has not ended. Check again soon, and sooner if it is already executing.
             return 0.1 if runs[0].started_at else 1
-        last_at = runs[0].created_at.astimezone(entry.app.timezone)
-        # As in Celery, a schedule is not asked again before the time that it has named. Some rely on that.
+        last_due_at = runs[0].created_at.astimezone(entry.app.timezone)
+        # As in Celery, `is_due` is not called again before the delay that it last returned has passed. Some schedules
+        # rely on that.
         if (wait_s := float(runs[0].labels.get(_WAIT, 0)) - (entry.app.now() - runs[0].created_at).total_seconds()) > 0:
             return wait_s
-        is_due, named_s = await _in_thread(lambda: entry.schedule.is_due(last_at))
-        wait_s = float(min(named_s or self._scheduler.max_interval, self._scheduler.max_interval))
-        if is_due:  # other workers choose the same key
-            labels = {_WAIT: f"{wait_s:g}", _LAST_AT: f"{last_at.timestamp():.3f}"}
+        is_due, next_check_s = await _in_thread(lambda: entry.schedule.is_due(last_due_at))
+        wait_s = float(min(next_check_s or self._scheduler.max_interval, self._scheduler.max_interval))
+        if is_due:  # All workers derive the same key from the newest run, so only one new run starts.
+            labels = {_WAIT: f"{wait_s:g}", _LAST_AT: f"{last_due_at.timestamp():.3f}"}
             await client.start(send.with_options(key=f"after {runs[0].id}", labels=labels))
             await client.prune(older_than=_KEEP, workflow=send.name)
         return wait_s
 
-    async def delete_removed(self, client: Client, with_runs: Iterable[str]) -> None:
-        """Forget the entries that no running worker has. `with_runs` names the workflows that have runs."""
+    async def delete_removed(self, client: Client, workflows_with_runs: Iterable[str]) -> None:
+        """Clean up after the entries that no running worker has any more.
+
+        Their schedules are deleted and their pending runs are cancelled. `workflows_with_runs` names all workflows that
+        have runs, which is how custom entries are found, since they have no schedule.
+        """
         declared = [schedule for schedule in await client.schedules() if schedule.info.is_declared]
-        stored = [schedule for schedule in declared if schedule.name.startswith(self._prefix)]
-        sent = {name for name in with_runs if name.startswith(self._prefix)}
-        # Second: a new worker is known before its schedules.
-        known = await served_workflows(client) if stored or sent else set()
-        if not known:
+        entry_schedules = [schedule for schedule in declared if schedule.name.startswith(self._prefix)]
+        senders_with_runs = {name for name in workflows_with_runs if name.startswith(self._prefix)}
+        # Read the workers after the schedules. A new worker registers before it stores its schedules, so in this order
+        # its entries cannot be mistaken for removed ones.
+        served = await served_workflows(client) if entry_schedules or senders_with_runs else set()
+        if not served:
             return
-        for name in sent - known:
+        for name in senders_with_runs - served:
             await _forget_last_run(client, name)
-        for schedule in stored:
-            if schedule.name not in known:
+        for schedule in entry_schedules:
+            if schedule.name not in served:
                 await client.cancel_many(workflow=schedule.name, status="pending", reason="removed from beat_schedule")
                 with suppress(ScheduleNotFoundError):
                     await schedule.delete()
 
 
 async def _forget_last_run(client: Client, name: str) -> None:
-    """Delete the runs of a custom entry. If it came back, it would repeat what ``celery beat`` has sent meanwhile."""
+    """Delete the runs of the task `name` if it belongs to a custom entry.
+
+    Otherwise an entry that is added again would count from its old run, and repeat what ``celery beat`` has sent
+    meanwhile.
+    """
     runs = (await client.runs(workflow=name, limit=1)).items
     is_custom = any(_WAIT in run.labels or run.idempotency_key == _FIRST for run in runs)
     if is_custom:
@@ -228,12 +279,12 @@ async def _forget_last_run(client: Client, name: str) -> None:
 
 
 async def served_workflows(client: Client) -> set[str]:
-    """Return the names that the running workers have."""
-    return {name for one in await client.workers() if one.status == "alive" for name in one.workflows}
+    """Return the names of the workflows that at least one running worker can execute."""
+    return {name for worker in await client.workers() if worker.status == "alive" for name in worker.workflows}
 
 
 async def _in_thread(function: Callable[[], T]) -> T:
-    """Call the application's code, which may use Django's ORM."""
+    """Call application code in a thread, because it may use Django's ORM, and close that thread's connections."""
 
     def call() -> T:
         try:
@@ -245,7 +296,7 @@ async def _in_thread(function: Callable[[], T]) -> T:
 
 
 def close_connections() -> None:
-    """Close Django's connections of this thread."""
+    """Close the calling thread's Django database connections, if Django is set up."""
     if django_apps() is not None:
         from django.db import connections
 

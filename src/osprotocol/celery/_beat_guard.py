@@ -1,7 +1,12 @@
-"""Runs in ``celery beat``, and keeps it from sending the periodic tasks that workers send.
+"""Keeps a ``celery beat`` process from sending the periodic tasks that workers already send.
 
-Workers cannot see beat's ``-S``, so they send `beat_schedule` unless the settings name a scheduler. A message does not
-say which entry it is from, and before Celery 5.7 not even that it is from beat. So the scheduler is guarded instead.
+Workers send the entries of `beat_schedule` (see `_beat.py`) unless the settings name a scheduler, and they cannot see a
+scheduler that is given only with beat's option ``-S``. Duplicates cannot be filtered later, because a message does not
+say which entry it is from, and before Celery 5.7 not even that it is from beat. So this module wraps the methods with
+which beat's scheduler sends.
+
+A declared entry is one that workers send. A custom scheduler keeps its own copy of it, which is called edited if it
+differs from the original, as after a change in Django's admin.
 """
 
 from __future__ import annotations
@@ -25,25 +30,32 @@ from osprotocol.errors import EngineError
 
 _log = logging.getLogger("celery.beat")
 _PAUSED_BY = "celery-beat"
+"""The actor that is recorded when beat pauses a schedule. Beat resumes only the schedules that have this actor."""
 _READ_TABLE_EVERY_S = 1
 
 
 @cache
 def guard_beat() -> None:
-    """Guard the scheduler of this process, if it has one or gets one."""
+    """Guard the beat scheduler of this process, whether it exists already or is created later.
+
+    `Transport` calls this whenever it is created. Only the first call has an effect.
+    """
     signals.beat_init.connect(_guard)
-    # Without its banner, as with --quiet, beat loads the transport only after that signal. Nothing else leads to it.
+    # When beat prints no banner, as with --quiet, it loads the transport only after it has sent `beat_init`. The
+    # garbage collector is then the only way to find the running `Service`: every instance refers to its class.
     for service in gc.get_referrers(Service, *Service.__subclasses__()):
         if issubclass(type(service), Service) and "scheduler" in vars(service):
             _guard(service)
 
 
 def _guard(sender: Any, **_: Any) -> None:
+    """Wrap the scheduler of `sender`, which is beat's `Service`, in the guard for its kind. Receives `beat_init`."""
     if not uses_bridge(sender.app) or has_own_scheduler(sender.app):
         return
     scheduler = sender.scheduler
     if type(scheduler) in (Scheduler, PersistentScheduler):
         _ForgottenBeat(scheduler)
+    # These attributes identify the scheduler of django-celery-beat without importing that package.
     elif hasattr(scheduler, "Model") and hasattr(scheduler, "Changes"):
         _DjangoBeat(scheduler)
     else:
@@ -51,14 +63,20 @@ def _guard(sender: Any, **_: Any) -> None:
 
 
 class _Guard:
-    """Wraps the methods with which one scheduler sends."""
+    """Replaces a scheduler's two send methods with versions that skip the entries which workers send.
+
+    Creating a guard installs it. Celery calls `apply_entry` for each due entry, and that method calls `apply_async` to
+    send the message.
+    """
 
     def __init__(self, scheduler: Any) -> None:
         self._scheduler = scheduler
         self._declared = entries_of(scheduler.app)
         self._apply_entry = scheduler.apply_entry
         self._apply_async = scheduler.apply_async
-        # Monitors check in at `apply_entry`. RedBeat bypasses it, and so does a send that has begun by now.
+        # Wrap both methods. Cron monitors check in at `apply_entry`, so a skipped entry must not get that far. But
+        # RedBeat bypasses `apply_entry`, and a send that is under way when the guard is installed has already passed
+        # it.
         scheduler.apply_entry = self.apply_entry
         scheduler.apply_async = self.apply_async
 
@@ -70,6 +88,7 @@ class _Guard:
         if self._may_send(entry):
             return self._apply_async(entry, producer=producer, advance=advance, **options)
         if advance:
+            # Move the entry on to its next due time, as the real `apply_async` would.
             self._scheduler.reserve(entry)
         return None
 
@@ -77,11 +96,12 @@ class _Guard:
         return entry.name not in self._declared or not self._is_left_to_workers(entry)
 
     def _is_left_to_workers(self, entry: Any) -> bool:
+        """Return whether the workers send this due occurrence of a declared entry, so that beat must skip it."""
         raise NotImplementedError
 
 
 class _ForgottenBeat(_Guard):
-    """Celery's own scheduler, which workers replace."""
+    """Guards Celery's default scheduler, which workers replace. It skips every declared entry and logs an error."""
 
     def _is_left_to_workers(self, entry: Any) -> bool:
         has_others = self._scheduler.schedule.keys() - self._declared.keys()
@@ -91,12 +111,14 @@ class _ForgottenBeat(_Guard):
 
 
 class _CustomBeat(_Guard):
-    """A scheduler from ``-S``. It takes an entry over from the workers while its own copy differs."""
+    """Guards a scheduler given with ``-S``, which takes an entry over from the workers while its own copy is edited."""
 
     def __init__(self, scheduler: Any) -> None:
         super().__init__(scheduler)
         self._is_edited_by_name: dict[str, bool] = {}
+        """Whether each entry was edited when it was last compared."""
         self._resumed_at_by_name: dict[str, datetime] = {}
+        """When this process handed each entry back to the workers."""
         if self._declared:
             _log.warning(
                 "'osp worker --celery' sends the entries of beat_schedule, and this scheduler the others; "
@@ -110,14 +132,18 @@ class _CustomBeat(_Guard):
             return not is_edited and self._do_workers_cover(entry)
         except EngineError as error:
             _log.warning("cannot read the workers' schedule of %r: %s", entry.name, error)
-            return not is_edited  # workers catch up after an outage
+            return not is_edited  # Workers catch up on unedited entries after the outage.
 
     def _is_edited(self, entry: Any) -> bool:
         return not _is_copy(entry, self._declared[entry.name])
 
     def _do_workers_cover(self, entry: Any) -> bool:
-        """Return False if an entry became due before workers had it, or before they got it back."""
+        """Return whether the workers send the occurrence of an entry that is due now.
+
+        They do not if it became due before their schedule was created, or before beat resumed that schedule.
+        """
         if rule_of(self._declared[entry.name].schedule) is None:
+            # An entry without a rule has no stored schedule. Workers have taken it on once its task has a run.
             name = workflow_name(self._scheduler.app, entry.name)
             return any(blocking(detached=True).runs(workflow=name, limit=1))
         schedule = self._stored_schedules().get(entry.name)
@@ -130,17 +156,21 @@ class _CustomBeat(_Guard):
 
     def _stored_schedules(self) -> dict[str, Any]:
         """Return the workers' schedules by the names of their entries."""
-        names = {workflow_name(self._scheduler.app, name): name for name in self._declared}
-        return {names[found.name]: found for found in blocking(detached=True).schedules() if found.name in names}
+        entry_name_by_schedule = {workflow_name(self._scheduler.app, name): name for name in self._declared}
+        return {
+            entry_name_by_schedule[schedule.name]: schedule
+            for schedule in blocking(detached=True).schedules()
+            if schedule.name in entry_name_by_schedule
+        }
 
     def _hand_over(self, is_edited_by_name: dict[str, bool]) -> None:
         """Pause the workers' schedules of edited entries, and resume those whose edit is undone."""
-        stored = self._stored_schedules()
+        schedule_by_name = self._stored_schedules()
         for name, is_edited in is_edited_by_name.items():
             if is_edited and not self._is_edited_by_name.get(name):
                 self._warn_of_edit(name)
             self._is_edited_by_name[name] = is_edited
-            if (schedule := stored.get(name)) is None:
+            if (schedule := schedule_by_name.get(name)) is None:
                 continue
             if is_edited and schedule.info.paused_at is None:
                 schedule.pause(by=_PAUSED_BY)
@@ -157,7 +187,10 @@ class _CustomBeat(_Guard):
 
 
 class _DjangoBeat(_CustomBeat):
-    """django-celery-beat. Its table is watched, because an entry that is disabled or postponed does not become due."""
+    """Guards the scheduler of django-celery-beat, and polls its table for edits.
+
+    Comparing only the due entries would not be enough, because a disabled or postponed entry does not become due.
+    """
 
     def __init__(self, scheduler: Any) -> None:
         super().__init__(scheduler)
@@ -166,6 +199,7 @@ class _DjangoBeat(_CustomBeat):
         scheduler.tick = self.tick
 
     def tick(self, *args: Any, **options: Any) -> Any:
+        """Hand over the edited entries, and then call the scheduler's own `tick`, which is one turn of beat's loop."""
         from django.db import Error
 
         if self._declared and time.monotonic() - self._read_at > _READ_TABLE_EVERY_S:
@@ -177,12 +211,14 @@ class _DjangoBeat(_CustomBeat):
         return self._tick(*args, **options)
 
     def _read_edits(self) -> dict[str, bool]:
+        """Return whether each declared entry is edited in the table, by name."""
         rows = self._scheduler.Model.objects.filter(name__in=list(self._declared))
-        unless_found = dict.fromkeys(self._is_edited_by_name, True)  # a deletion is an edit too
-        return unless_found | {row.name: self._is_row_edited(row) for row in rows}
+        # An entry that was seen before and has no row any more was deleted, which counts as an edit.
+        edited_if_missing = dict.fromkeys(self._is_edited_by_name, True)
+        return edited_if_missing | {row.name: self._is_row_edited(row) for row in rows}
 
     def _is_edited(self, entry: Any) -> bool:
-        return self._is_row_edited(entry.model)  # monitors add headers to the entry itself
+        return self._is_row_edited(entry.model)  # Compare the row, because monitors add headers to the entry.
 
     def _is_row_edited(self, row: Any) -> bool:
         is_restricted = not row.enabled or row.one_off or row.start_time or row.expires
@@ -192,13 +228,18 @@ class _DjangoBeat(_CustomBeat):
         try:
             entry = self._scheduler.Entry(row, app=self._scheduler.app)
         except ValueError:
-            return False  # the scheduler ignores such a row, which is what it makes of a crontab with a list
-        # `Entry` disables a row with invalid arguments.
+            # The scheduler ignores a row that it cannot read. It writes such a row itself for a crontab with a list, so
+            # this is not an edit.
+            return False
+        # Check `enabled` again, because `Entry` disables a row that has invalid arguments.
         return not (row.enabled and _is_copy(entry, declared) and _has_options(row, declared.options))
 
 
 def _has_options(row: Any, options: dict[str, Any]) -> bool:
-    """Return whether a row of django-celery-beat sends as these options do. It does not copy `expires`."""
+    """Return whether a row of django-celery-beat has the same routing, headers and expiry as an entry's options.
+
+    A row without an expiry always matches, because django-celery-beat does not copy `expires` into the row.
+    """
     routing = ("queue", "exchange", "routing_key")
     has_route = all((getattr(row, name) or None) == (options.get(name) or None) for name in routing)
     has_headers = _is_same_value(json.loads(row.headers or "{}"), options.get("headers") or {})
@@ -207,28 +248,42 @@ def _has_options(row: Any, options: dict[str, Any]) -> bool:
 
 def _is_copy(entry: Any, declared: Any) -> bool:
     """Return whether two entries make the same call at the same times."""
-    calls = [[each.task, list(each.args or ()), each.kwargs] for each in (entry, declared)]
+    calls = [[compared.task, list(compared.args or ()), compared.kwargs] for compared in (entry, declared)]
     return _is_same_value(*calls) and _times_of(entry.schedule) == _times_of(declared.schedule)
 
 
 def _is_same_value(stored: Any, declared: Any) -> bool:
+    """Return whether a stored value equals the declared value, either as it is or after a round trip through JSON."""
     try:
         return bool(stored == declared or stored == json.loads(json.dumps(declared)))
     except TypeError:
         return False
 
 
-def _times_of(when: Any) -> object:
-    """Return what a schedule has in common with its stored copy, which may be of another class."""
-    if isinstance(when, schedules.crontab):
-        return when.minute, when.hour, when.day_of_month, when.month_of_year, when.day_of_week, str(when.tz)
-    if isinstance(when, schedules.schedule):
-        return when.run_every
-    if isinstance(when, schedules.solar):
-        return when.event, round(float(when.lat), 6), round(float(when.lon), 6)
-    return type(when)
+def _times_of(schedule: Any) -> object:
+    """Return a comparable form of a schedule's timing, since its stored copy may be of another class.
+
+    Schedules of an unknown kind are compared only by their class.
+    """
+    if isinstance(schedule, schedules.crontab):
+        return (
+            schedule.minute,
+            schedule.hour,
+            schedule.day_of_month,
+            schedule.month_of_year,
+            schedule.day_of_week,
+            str(schedule.tz),
+        )
+    if isinstance(schedule, schedules.schedule):
+        return schedule.run_every
+    if isinstance(schedule, schedules.solar):
+        return schedule.event, round(float(schedule.lat), 6), round(float(schedule.lon), 6)
+    return type(schedule)
 
 
 def _last_run_of(entry: Any) -> Any:
-    """A crontab reads the hour of the last run as it is given, and a database returns it in UTC."""
+    """Return the time of an entry's last run in the time zone of its schedule.
+
+    A database returns the time in UTC, and Celery's crontab reads its hour without converting it.
+    """
     return entry.schedule.maybe_make_aware(entry.last_run_at).astimezone(entry.schedule.tz)

@@ -1,4 +1,9 @@
-"""`Bridge`: what ``--celery`` adds to a worker."""
+"""Connects a worker of this library to Celery's own worker, for ``osp worker --celery``.
+
+`Bridge` starts Celery's worker as a child process (`_process.py`), and defines a task of this library for each Celery
+task (`_tasks.py`) and each periodic task (`_beat.py`). It then polls the database for what Celery must learn of:
+revocations, cancelled runs, and tasks that no worker knows. `cli/celery.py` creates the bridge.
+"""
 
 from __future__ import annotations
 
@@ -30,14 +35,23 @@ from osprotocol.errors import EngineError, InvalidOptionError, RunNotFoundError
 
 _log = logging.getLogger("osprotocol")
 _POLL_S = 0.5
+"""The shortest interval between two regular reads of a `Feed`."""
 _OVERLAP = timedelta(seconds=30)
-"""Covers commits that are out of order, and clocks that differ."""
+"""How far each read reaches back before the previous read, to allow for late commits and clocks that differ."""
 _UNFINISHED = ("pending", "in-progress", "awaiting")
 _CANCELS_KEPT = timedelta(days=7)
+"""How far back a new worker looks for cancelled runs, and how long the runs that announce them are kept.
+
+The two are equal, so that the idempotency key of an announcement prevents a second one.
+"""
 
 
 def load_app(name: str) -> Any:
-    """Import an application and its tasks as Celery does, and check its settings."""
+    """Import a Celery application and its tasks as ``celery --app NAME`` does, and return the application.
+
+    Raises:
+        InvalidOptionError: the bridge cannot work with the application's settings.
+    """
     check_celery(WORKER_INTERNALS)
     app = find_app(name)
     app.set_current()
@@ -51,60 +65,79 @@ def load_app(name: str) -> Any:
 
 
 class Feed:
-    """Passes each new run of a filter to a function, once. `since` names the filter for the time."""
+    """Polls for the runs that match a filter, and passes each new run to a function once.
+
+    Args:
+        handle: the function that receives each run.
+        time_filter: the argument of `Client.runs` that sets the earliest time, such as ``"started_after"``.
+        lookback: how far into the past the first read reaches.
+        **filters: further arguments of `Client.runs`.
+    """
 
     def __init__(
-        self, handle: Callable[[RunSnapshot], Awaitable[None]], since: str, past: timedelta, **only: str
+        self, handle: Callable[[RunSnapshot], Awaitable[None]], time_filter: str, lookback: timedelta, **filters: str
     ) -> None:
-        self._handle, self._since, self._only = handle, since, only
-        self._after = datetime.now(UTC) - past
+        self._handle, self._since, self._only = handle, time_filter, filters
+        self._after = datetime.now(UTC) - lookback
         self._seen: set[str] = set()
+        """The IDs of the handled runs that the next read may return again."""
         self._lock = asyncio.Lock()
         self._read_at = -inf
+        """The monotonic time at which the last completed read began."""
 
     async def read(self, client: Client) -> float:
-        """Handle the new runs, and return when to read again."""
+        """Handle all new runs, and return the seconds until the next read."""
         async with self._lock:
             now = datetime.now(UTC)
             self._seen = await self._read(client, stops_at_seen=False)
             self._after = now - _OVERLAP
+        # Wait ten times as long as the read took, so that a slow database is polled less often.
         return min(max(_POLL_S, 10 * (time.monotonic() - self._read_at)), 10)
 
     async def catch_up(self, client: Client) -> None:
-        """Handle the newest runs, unless that has just happened."""
-        if self._read_at < (fresh := time.monotonic() - FRESH_S):
+        """Handle the newest runs, unless a read began within the last `FRESH_S` seconds.
+
+        This is called before each task, so it saves time by stopping at the first run that was already handled.
+        """
+        if self._read_at < (fresh_since := time.monotonic() - FRESH_S):
             async with self._lock:
-                if self._read_at < fresh:
+                # Check again, since another caller may have read while this one waited for the lock.
+                if self._read_at < fresh_since:
                     await self._read(client, stops_at_seen=self._read_at > -inf)
 
     async def _read(self, client: Client, *, stops_at_seen: bool) -> set[str]:
-        began, found = time.monotonic(), set()
-        only: dict[str, Any] = {**self._only, self._since: self._after}
-        async for run in client.runs(**only):
-            found.add(run.id)
+        """Handle the unseen runs, newest first, and return the IDs of all runs that were listed."""
+        began_at, listed_ids = time.monotonic(), set()
+        filters: dict[str, Any] = {**self._only, self._since: self._after}
+        async for run in client.runs(**filters):
+            listed_ids.add(run.id)
             if run.id not in self._seen:
                 with suppress(RunNotFoundError):
                     await self._handle(run)
                 self._seen.add(run.id)
             elif stops_at_seen:
                 break
-        self._read_at = began
-        return found
+        self._read_at = began_at
+        return listed_ids
 
 
 class Bridge:
-    """Starts Celery's worker, and defines its tasks and schedules.
+    """Starts Celery's worker, and defines the tasks and schedules that feed it.
+
+    Call `prepare` before the client connects, `follow` once it has connected, and `aclose` after it has closed.
+    `prepare` sets all attributes except `celery`.
 
     Args:
-        app: from `load_app`.
-        name: what it was loaded by.
-        url: the database, to which tasks send further tasks.
-        options: those of ``celery worker``; None leaves one to the settings.
+        app: the application that `load_app` returned.
+        name: the application's import name, such as ``shop.celery:app``.
+        url: the database to which tasks send further tasks.
+        options: command-line options for ``celery worker``. A value of None leaves the option to Celery's settings.
 
     Attributes:
-        pool_size: the number of threads that the worker must have: one waits for each running task.
-        queues: those that it must serve.
-        description: what it must publish for `inspect`.
+        celery: the child process with Celery's worker.
+        pool_size: the number of threads that the worker must have. One thread waits for each running Celery task.
+        queues: the queues that the worker must serve.
+        description: Celery's lists of its queues and tasks, which the worker must publish for `inspect`.
     """
 
     def __init__(self, app: Any, name: str, url: str, options: dict[str, object]) -> None:
@@ -112,12 +145,13 @@ class Bridge:
             _log.warning("%s", warning)
         self._beat = Beat(app)
         options = options | {"concurrency": options["concurrency"] or autoscale_maximum()}
-        given = [f"--{option}={value}" for option, value in options.items() if value is not None]
-        alone = ["--without-gossip", "--without-mingle", "--without-heartbeat", "--hostname=celery@%h"]
-        self.celery = CeleryProcess(["--quiet", "--app", name, "worker", *alone, *given], url)
+        option_arguments = [f"--{option}={value}" for option, value in options.items() if value is not None]
+        # Celery's workers cannot reach each other without a broker, so turn off the features that try to.
+        standalone_arguments = ["--without-gossip", "--without-mingle", "--without-heartbeat", "--hostname=celery@%h"]
+        self.celery = CeleryProcess(["--quiet", "--app", name, "worker", *standalone_arguments, *option_arguments], url)
 
     async def prepare(self) -> None:
-        """Wait for Celery's worker, and define its tasks. Call it before the client connects."""
+        """Wait until Celery's worker is ready, and define its tasks. Call this before the client connects."""
         ready = await self.celery.wait_until_ready()
         self.pool_size, self.queues = ready.pool_size, [*map(name_for, ready.queues), OWN_QUEUE]
         self._can_prefetch, self.description = ready.is_prefork, ready.description
@@ -131,6 +165,7 @@ class Bridge:
         for task_name, (acks_late, per_second) in ready.tasks.items():
             self._tasks.define(task_name, acks_late, per_second)
 
+        # The run has nothing to do. It only stores its input, which `_on_revocation` reads in every worker.
         @osprotocol.task(name=REVOKE, queue=OWN_QUEUE)
         async def revoke(args: str, kwargs: str, message: Hidden) -> None:
             """A revocation of Celery tasks. Every worker reads it."""
@@ -146,7 +181,10 @@ class Bridge:
         self._announce = announce
 
     def follow(self, client: Client, resize: Callable[[int], None]) -> None:
-        """Watch the database for what concerns Celery, until `aclose`. `resize` sets the number of threads."""
+        """Start the background jobs that poll the database and watch Celery's worker, until `aclose` is called.
+
+        `resize` sets the number of the worker's threads, and thereby how many Celery tasks it takes at once.
+        """
         if self._can_prefetch:
             self._tasks.prefetch = Prefetch(self.pool_size, resize)
         pulse = self.celery.pulse
@@ -160,21 +198,26 @@ class Bridge:
         self._jobs.append(asyncio.create_task(_repeat(pulse.check)))
 
     async def aclose(self) -> None:
-        """End Celery's worker, after the client has closed."""
+        """Stop the background jobs and Celery's worker. Call this after the client has closed."""
         for job in self._jobs:
             job.cancel()
         await self.celery.close()
 
     async def _catch_up(self) -> Client:
+        """Pass new revocations to Celery before a task begins, and return the client."""
         client = await self._connected()
-        with suppress(EngineError):  # as with a broker that is away, the task begins
+        # If the database is unreachable, the task begins anyway, as it would while a broker is down.
+        with suppress(EngineError):
             await self._revocations.catch_up(client)
         return client
 
     async def _connected(self) -> Client:
-        return await asyncio.shield(self._client)  # steps begin while the client is still connecting
+        # Steps can begin before `follow` supplies the client. The shield keeps a cancelled step from cancelling the
+        # future that all steps share.
+        return await asyncio.shield(self._client)
 
     async def _message_of(self, run_id: str) -> str:
+        """Return the encoded Celery message from the input of a run."""
         arguments = await input_of(await self._connected(), run_id)
         return str(arguments["message"])
 
@@ -182,27 +225,32 @@ class Bridge:
         self.celery.tell("control", await self._message_of(run.id))
 
     async def _on_cancel(self, run: RunSnapshot) -> None:
+        """Start the task that notifies Celery of a cancelled run. All workers use the same key, so it runs once."""
+        # Announce only Celery tasks in this worker's queues. Celery already knows of a cancel that it has caused, and a
+        # run with a successor continues in that other run.
         if ID in run.labels and run.queue in self.queues and run.cancelled_by != BY_CELERY and not run.successor:
             await (await self._connected()).start(self._announce.with_options(key=run.id, queue=run.queue), run.id)
 
     async def _tidy(self, client: Client) -> float:
         """Take the tasks that no worker knows, so that Celery fails them. Return when to look again."""
-        began = time.monotonic()
+        began_at = time.monotonic()
         counts = (await client.statistics()).workflows
-        waiting = {one.workflow for one in counts if any(map(one.runs.get, _UNFINISHED))}
-        for name in waiting - await served_workflows(client) - self._tasks.names:
+        unfinished_workflows = {count.workflow for count in counts if any(map(count.runs.get, _UNFINISHED))}
+        for name in unfinished_workflows - await served_workflows(client) - self._tasks.names:
             runs = (await client.runs(workflow=name, status=_UNFINISHED)).items
             if any(ID in run.labels and run.queue in self.queues for run in runs):
                 self._tasks.define(name)
         await self._beat.delete_removed(client, [count.workflow for count in counts])
-        return min(max(2, 100 * (time.monotonic() - began)), 60)
+        # Spend about one percent of the time on these queries.
+        return min(max(2, 100 * (time.monotonic() - began_at)), 60)
 
 
 async def _repeat(job: Callable[[], Awaitable[float]]) -> None:
+    """Call a job forever. Each call returns the seconds to wait before the next."""
     while True:
         try:
             wait_s = await job()
-        except EngineError:  # the worker reports an outage itself
+        except EngineError:  # The worker logs an outage itself.
             wait_s = 1
         except Exception:  # noqa: BLE001 - a custom schedule may raise anything
             _log.exception("a periodic check of the Celery bridge failed; it is repeated in a minute")

@@ -1,4 +1,9 @@
-"""The sender's side of remote control: `ping`, `inspect` and `revoke`."""
+"""Carries out Celery's remote control commands `ping`, `inspect` and `revoke` in the process that sends them.
+
+With a broker, Celery broadcasts such a command and each worker replies. Here `_transport.py` passes the command to
+`send`, which builds the replies from the database. A revocation is stored as a run, for which every worker polls (see
+`_bridge.py`).
+"""
 
 from __future__ import annotations
 
@@ -18,7 +23,16 @@ from osprotocol.protocol.events import WorkerInfo
 
 
 def send(channel: Any, command: dict[str, Any]) -> list[dict[str, Any]]:
-    """Carry out a command, and return the replies of the workers."""
+    """Carry out a remote control command, and return a reply of the form ``{node name: answer}`` for each worker.
+
+    Args:
+        channel: the Kombu channel, which is needed to decode the messages of running tasks.
+        command: Kombu's control message. It has `method` and `arguments`, selects workers with `destination` or with
+            `pattern` and `matcher`, and has `reply_to` if the sender wants replies.
+
+    Raises:
+        NotImplementedError: the bridge does not support the command.
+    """
     method = command["method"]
     if method in INSPECTIONS:
         return inspect(channel, method, command["arguments"], _addressed(command))
@@ -34,6 +48,7 @@ def send(channel: Any, command: dict[str, Any]) -> list[dict[str, Any]]:
 
 
 def _flagged(task_id: Any = None, headers: Any = None, terminate: bool = False, **_: Any) -> str:
+    """Return the text with which a Celery worker confirms a revocation that has these arguments."""
     if headers is None:
         return f"tasks {set(maybe_list(task_id) or ())} flagged as revoked"
     return f"headers {headers} flagged as revoked{'' if terminate else ', but not terminated'}"
@@ -53,21 +68,26 @@ def _revoke(command: dict[str, Any]) -> None:
     """Store a revocation for all workers to read, and cancel the runs that no worker has taken."""
     from celery.worker.state import REVOKE_EXPIRES
 
-    client, stored = blocking(detached=True), json.dumps(command | {"reply_to": None})
-    record = remote(REVOKE, REVOKE_EXPIRES).with_options(queue=OWN_QUEUE)
-    client.start(record, "", readable(command["arguments"])[:1_024], stored)
-    stopped = [_cancel_waiting(client, task_id) for task_id in maybe_list(command["arguments"].get("task_id")) or ()]
-    if not (stopped and all(stopped)):
-        time.sleep(FRESH_S)  # from then on, no worker begins them
+    client, command_json = blocking(detached=True), json.dumps(command | {"reply_to": None})
+    revocation = remote(REVOKE, REVOKE_EXPIRES).with_options(queue=OWN_QUEUE)
+    # The arguments are `args`, `kwargs` and `message`, as for a task. The first two are only shown to people.
+    client.start(revocation, "", readable(command["arguments"])[:1_024], command_json)
+    have_ended = [_cancel_waiting(client, task_id) for task_id in maybe_list(command["arguments"].get("task_id")) or ()]
+    if not (have_ended and all(have_ended)):
+        # A worker may be about to begin one of the tasks. After this wait, every worker reads the revocation before it
+        # begins a task.
+        time.sleep(FRESH_S)
 
 
 def _cancel_waiting(client: BlockingClient, task_id: object) -> bool:
-    """Return whether the task has runs, and all of them have ended now."""
-    runs = [client.get(found.id) for found in client.runs(label=f"{ID}={label_for(task_id)}")]
+    """Cancel a task's runs that no worker has taken yet. Return whether the task has runs and all have ended."""
+    runs = [client.get(snapshot.id) for snapshot in client.runs(label=f"{ID}={label_for(task_id)}")]
     for run in runs:
         if run.status == "pending":
-            with suppress(InvalidTransitionError):  # it has ended meanwhile
-                run.pause("revoked")  # a cancel would terminate a task that has begun meanwhile
+            with suppress(InvalidTransitionError):  # The run may have ended meanwhile.
+                # Pause first, and cancel only if the run has no attempt. A cancel would terminate a task that has begun
+                # meanwhile, which a plain revocation must not do.
+                run.pause("revoked")
                 if run.attempt:
                     run.resume()
                 else:

@@ -1,4 +1,8 @@
-"""Answers to monitors, from the database: `inspect`, and the length of a queue."""
+"""Answers Celery's `inspect` commands and queries for the length of a queue, from the database.
+
+With a broker, the workers and the broker would reply. Here the process that asks builds the same replies itself, from
+the runs and from the description that each worker has stored. `_control.py` and `_transport.py` call this module.
+"""
 
 from __future__ import annotations
 
@@ -18,47 +22,55 @@ from osprotocol.celery._messages import CANCELLED, ID, OWN_QUEUE, name_for
 from osprotocol.protocol.events import WorkerInfo
 
 INSPECTIONS = ("active", "active_queues", "registered")
+"""The commands that `inspect` answers."""
 
 
 def healthy_workers() -> list[WorkerInfo]:
-    """Return the workers of the bridge that respond."""
+    """Return the running workers of the bridge that have no known problem, such as missing heartbeats."""
     running = [worker for worker in blocking(detached=True).workers() if worker.status == "alive"]
     return [worker for worker in running if OWN_QUEUE in worker.queues and worker.problem is None]
 
 
 def node_of(worker: WorkerInfo) -> str:
-    """Return Celery's name for a worker."""
+    """Return Celery's node name for a worker: ``celery@HOST`` for the worker ``HOST:PID``."""
     return f"celery@{worker.name.rpartition(':')[0]}"
 
 
 def inspect(channel: Any, method: str, arguments: dict[str, Any], workers: list[WorkerInfo]) -> list[dict[str, Any]]:
-    """Return a reply for each host. Its workers share a name, and Celery would keep only one of their replies."""
+    """Return the replies to the command `method`, each of the form ``{node name: answer}``.
+
+    The workers of a host share a node name, and Celery keeps only one reply per name, so their answers are merged.
+    """
     if arguments.get("taskinfoitems"):
         raise NotImplementedError("osprotocol.celery does not support arguments of registered(); read app.tasks")
     records = worker_records()
-    answers: dict[str, Callable[[WorkerInfo], list[Any]]] = {
+    answerer_by_method: dict[str, Callable[[WorkerInfo], list[Any]]] = {
         "active": lambda worker: _active(channel, worker, is_safe=bool(arguments.get("safe"))),
         "active_queues": lambda worker: _queues(worker, records[worker.id]),
         "registered": lambda worker: _registered(worker, records[worker.id], bool(arguments.get("builtins"))),
     }
-    by_node: dict[str, list[Any]] = {}
+    answer_by_node: dict[str, list[Any]] = {}
     for worker in workers:
-        if worker.id in records:  # or it has just ended
-            merged = by_node.setdefault(node_of(worker), [])
-            merged += [item for item in answers[method](worker) if item not in merged]
-    return [{node: answer} for node, answer in by_node.items()]
+        if worker.id in records:  # A worker that has just ended has no record.
+            merged = answer_by_node.setdefault(node_of(worker), [])
+            merged += [item for item in answerer_by_method[method](worker) if item not in merged]
+    return [{node: answer} for node, answer in answer_by_node.items()]
 
 
 def _queues(worker: WorkerInfo, record: WorkerRecord) -> list[dict[str, Any]]:
+    """Return a worker's answer to `active_queues`."""
     if record.is_stopping:
         return []
-    if record.celery is None:  # a worker of 0.4.0 has stored only names
+    # Old releases only: a worker of 0.4.0 has stored no description, only the names of its queues.
+    if record.celery is None:
         return [Queue(name, name, name).as_dict(recurse=True) for name in worker.queues if name != OWN_QUEUE]
     return record.celery["active_queues"]
 
 
 def _registered(worker: WorkerInfo, record: WorkerRecord, with_builtins: bool) -> list[str]:
+    """Return a worker's answer to `registered`: the names of its Celery tasks."""
     if record.celery is None:
+        # Old releases only: without a description, use the worker's workflows, except those that send periodic tasks.
         names = [name for name in worker.workflows if not name.startswith("beat.")]
     else:
         names = record.celery["registered"]
@@ -70,11 +82,15 @@ def _active(channel: Any, worker: WorkerInfo, *, is_safe: bool) -> list[dict[str
 
 
 def _task_info(channel: Any, run: ExecutingRun, node: str, is_safe: bool) -> dict[str, Any]:
-    """Return what Celery's `Request.info` does, with None for what only Celery's worker knows."""
+    """Describe a running task as Celery's `Request.info` does, with None for what only Celery's worker knows.
+
+    `is_safe` is Celery's option ``safe``, which asks for the arguments as text instead of as values.
+    """
     message = channel.Message(json.loads(run.arguments["message"]), channel=channel, accept=["application/json"])
     args, kwargs = run.arguments["args"], run.arguments["kwargs"]
     if not is_safe:
-        with suppress(ContentDisallowed, DecodeError):  # a monitor must not unpickle, so it gets the text
+        # A monitor must not unpickle data, so arguments that are not JSON remain text.
+        with suppress(ContentDisallowed, DecodeError):
             args, kwargs, _ = message.decode()
     return {
         "id": message.headers["id"],
@@ -103,7 +119,7 @@ def declaration_of(queue: str) -> Any:
 
 
 class LazyDeclaration(Sequence[Any]):
-    """The reply of `declaration_of`, which is counted when it is first read."""
+    """A reply like that of `declaration_of`, which queries the database only when a count is first read."""
 
     def __init__(self, queue: str) -> None:
         self.queue = queue

@@ -1,4 +1,9 @@
-"""`Prefetch`: lets steps begin ahead of the pool during a burst of quick tasks, so that they share commits."""
+"""Lets a worker take more tasks than Celery's pool can execute, during a burst of very quick tasks.
+
+Normally the worker has one thread for each pool slot. With quick tasks, the pool then mostly waits for commits. Extra
+threads let further steps begin early, so that they share commits, while their messages wait in `_consumer.py` for a
+slot.
+"""
 
 from __future__ import annotations
 
@@ -6,14 +11,22 @@ import asyncio
 from collections.abc import Callable
 
 _PERIOD_S = 0.25
+"""The interval in which outcomes are counted."""
 _BURST = 10
-"""The outcomes per process and period from which commits, not tasks, set the pace."""
+"""The number of outcomes per pool process and period above which commits limit the pace, rather than the tasks."""
 _MOST = 32
-"""After a crash, nobody knows whether a prefetched task had begun, so each may cost a question."""
+"""The maximum number of extra threads.
+
+After a crash, nobody knows whether a prefetched task had begun, so each may need a person's decision.
+"""
 
 
 class Prefetch:
-    """Chooses the number of steps that execute at once, and passes it to `resize`."""
+    """Chooses how many steps execute at once, and passes that number to `resize`.
+
+    A burst is two busy periods in a row. For example, a pool of 4 that ends 60 tasks in each period gets 20 extra
+    threads. If the tasks then turn out to be slow, a prefetched delivery comes back as busy, which ends the burst.
+    """
 
     def __init__(self, pool_size: int, resize: Callable[[int], None]) -> None:
         self._pool_size, self._resize = pool_size, resize
@@ -34,6 +47,7 @@ class Prefetch:
             asyncio.get_running_loop().call_later(_PERIOD_S, self._tick)
 
     def _tick(self) -> None:
+        """End a period: set the number of threads, and start another period unless this one had no outcomes."""
         is_burst = min(self._outcomes, self._earlier) >= _BURST * self._pool_size
         self._resize(self._pool_size + (min(self._outcomes // 3, _MOST) if is_burst else 0))
         self._outcomes, self._earlier, self._is_ticking = 0, self._outcomes, False

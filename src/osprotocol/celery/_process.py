@@ -1,4 +1,9 @@
-"""`CeleryProcess`: starts Celery's worker, and talks to the `Consumer` in it."""
+"""Starts Celery's worker as a child process, and calls the `Consumer` in that process.
+
+The two sides exchange JSON lists over a socket pair. This side sends ``[method, *arguments]``. `Consumer` in
+`_consumer.py` first sends the fields of `Ready`, and then ``[number, outcome]`` for each finished call and an empty
+list as a heartbeat. If the child dies, this process exits too.
+"""
 
 from __future__ import annotations
 
@@ -19,17 +24,21 @@ from osprotocol.celery._settings import AUTOSCALE
 from osprotocol.errors import InvalidOptionError
 
 Outcome = dict[str, Any]
+"""How a delivery ended: a `state`, and possibly `text`, `error` and `traceback`. `_tasks.py` adds further keys."""
 _LENGTH = struct.Struct("!i")
-"""Precedes each message, as `multiprocessing.connection` expects on the other side."""
+"""The length prefix of each message, in the format that `multiprocessing.connection` uses on the other side."""
 _PROGRAM = "from osprotocol.celery._consumer import main; main()"
 
 
 class Ready(NamedTuple):
-    """What Celery's worker says of itself, once the application's signal handlers have configured it.
+    """What Celery's worker reports about itself, once the application's signal handlers have configured it.
 
     Attributes:
-        tasks: by name, whether it has `acks_late`, and its rate limit per second or 0.
-        description: its answers to `inspect` that never change, by the name of the command.
+        pool_size: how many tasks the pool executes at once.
+        queues: Celery's names of the queues that the worker consumes.
+        tasks: for each task name, whether the task has `acks_late`, and its rate limit per second (0 for none).
+        is_prefork: whether tasks run in pool processes, rather than in Celery's main process.
+        description: the worker's answers to the `inspect` commands whose results never change, by command.
     """
 
     pool_size: int
@@ -43,14 +52,16 @@ class CeleryProcess:
     """Celery's worker: a program of its own, since it needs the main thread and forks."""
 
     def __init__(self, arguments: list[str], url: str) -> None:
-        self._socket, theirs = socket.socketpair()
-        variables = {name: value for name, value in os.environ.items() if name != AUTOSCALE} | {"OSP_URL": url}
+        self._socket, child_socket = socket.socketpair()
+        # Hide the autoscale variable from Celery, since the pool must have a fixed size.
+        environment = {name: value for name, value in os.environ.items() if name != AUTOSCALE} | {"OSP_URL": url}
         program = f"import sys; sys.path[:] = {list(map(str, sys.path))!r}; {_PROGRAM}"
-        with theirs:
-            command = [sys.executable, "-c", program, str(theirs.fileno()), *arguments]
-            self._process = subprocess.Popen(command, pass_fds=[theirs.fileno()], env=variables)
+        with child_socket:
+            command = [sys.executable, "-c", program, str(child_socket.fileno()), *arguments]
+            self._process = subprocess.Popen(command, pass_fds=[child_socket.fileno()], env=environment)
         self._numbers = itertools.count(1)
         self._outcomes: dict[int, asyncio.Future[Outcome]] = {}
+        """The futures of the calls of `ask` for which the child has not reported an outcome yet, by number."""
         self._is_closing = False
         self._is_prefork = True
         self.pulse = Pulse(self._has_task_in_main_process)
@@ -59,7 +70,11 @@ class CeleryProcess:
         return not self._is_prefork and bool(self._outcomes)
 
     async def wait_until_ready(self) -> Ready:
-        """Wait until it takes tasks."""
+        """Wait until Celery's worker can take tasks, and return its report.
+
+        Raises:
+            InvalidOptionError: the worker ended during its start.
+        """
         self._reader, self._writer = await asyncio.open_unix_connection(sock=self._socket)
         try:
             ready = Ready(*await self._receive())
@@ -71,12 +86,15 @@ class CeleryProcess:
         return ready
 
     def tell(self, method: str, *arguments: Any) -> None:
-        """Call a method of the `Consumer`."""
+        """Call a method of the `Consumer` by name, without waiting for it."""
         data = json.dumps([method, *arguments]).encode()
         self._writer.write(_LENGTH.pack(len(data)) + data)
 
     async def ask(self, method: str, *arguments: Any) -> Outcome:
-        """Call a method that has an outcome. A cancellation terminates its task."""
+        """Call a method of the `Consumer` by name, and return the outcome that it reports.
+
+        The method receives a new delivery number before `arguments`. Cancelling this call terminates the Celery task.
+        """
         number = next(self._numbers)
         outcome = self._outcomes[number] = asyncio.Future()
         self.tell(method, number, *arguments)
@@ -91,14 +109,15 @@ class CeleryProcess:
         return json.loads(await self._reader.readexactly(length))
 
     async def _read(self) -> None:
+        """Receive outcomes and heartbeats until the child ends. If that was unexpected, exit this process at once."""
         with suppress(EOFError, OSError):
             while True:
                 report = await self._receive()
                 self.pulse.hear()
-                if report:  # a beat is empty
+                if report:  # A heartbeat is an empty list.
                     self._settle(*report)
         if not self._is_closing:
-            # Nobody knows how far its tasks came, so they must be recovered as after any other crash.
+            # Nobody knows how far the running tasks got, so they must be recovered as after any other crash.
             code = self._process.wait()
             logging.getLogger("osprotocol").error(
                 "Celery's worker has ended with code %d, so this worker ends too", code
@@ -106,14 +125,15 @@ class CeleryProcess:
             os._exit(1)
 
     def _settle(self, number: int, outcome: Outcome) -> None:
-        if not (waiting := self._outcomes.pop(number)).done():
-            waiting.set_result(outcome)
+        if not (future := self._outcomes.pop(number)).done():
+            future.set_result(outcome)
 
     async def close(self) -> None:
-        """End it. Tasks that are still running have outlasted the grace period, and are killed."""
+        """Stop Celery's worker. Tasks that are still running have outlasted the grace period, and are killed."""
         self._is_closing = True
         self.tell("kill" if self._outcomes else "stop")
-        with suppress(subprocess.TimeoutExpired):  # the solo pool does not read while a task runs
+        # The solo pool does not read the pipe while a task runs, so it may have to be killed from here.
+        with suppress(subprocess.TimeoutExpired):
             await asyncio.to_thread(self._process.wait, 0.5 if self._outcomes else None)
         self._process.kill()
         self._writer.close()

@@ -1,4 +1,9 @@
-"""Keeps a task from failing only because a deploy's SIGTERM has ended a program that it started."""
+"""Keeps a task from failing only because a deploy's SIGTERM has ended a subprocess that the task started.
+
+A deploy may send SIGTERM to every process. If a task's subprocess dies first, the task raises an error such as
+`CalledProcessError`, and Celery would store a failure. This module holds such a failure back briefly, to see whether
+the worker is stopping too. If so, `_consumer.py` leaves the task to the next worker.
+"""
 
 from __future__ import annotations
 
@@ -17,13 +22,18 @@ _CHECK_EVERY_S = 0.05
 
 
 class _Interrupted(BaseException):
-    """Escapes Celery's tracer, so that the pool reports a lost worker."""
+    """Makes the pool report a lost worker. As a `BaseException`, it escapes Celery's wrapper around the task."""
 
 
 def defer_failures(is_stopping: Callable[[], bool]) -> None:
-    """Let such a task wait for the signal, before Celery stores its failure and calls its errbacks.
+    """Delay the failures that SIGTERM may have caused by up to `STOP_NOTICE_S` seconds, in this process.
 
-    The signal ends a pool process by itself. Celery has no hook before a failure, so its handler is wrapped.
+    Celery has no hook before it stores a failure and calls the errbacks, so this wraps its failure handler. The wait
+    has three possible ends:
+
+    - The task runs in a pool process, and SIGTERM ends that process.
+    - The task runs in Celery's main process, and `is_stopping` returns True, which raises `_Interrupted`.
+    - No shutdown begins, and Celery handles the failure as usual.
     """
     handle_failure = TraceInfo.handle_failure
 

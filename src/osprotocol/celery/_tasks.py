@@ -1,4 +1,12 @@
-"""`Tasks`: defines a task of ours for each of Celery's, whose step lasts while Celery's pool executes it."""
+"""Defines a task of this library for each Celery task. Its step lasts while Celery's pool executes the task.
+
+The step, `deliver`, hands the run's message to Celery's worker (`_process.py`) and returns the outcome of that
+delivery. Some outcomes are not final, such as a busy pool or a rate limit, so `_until_settled` repeats the step.
+
+An outcome is a dict with a `state`: one of Celery's, or one from `_messages.py`. This module adds `run` (the run that
+produced it), `number` (which repetition it causes), `value` (a person's result for a skipped task) and the keys of
+`Throttle.postpone`. Outcomes are stored in the journal, so these keys must not change.
+"""
 
 from __future__ import annotations
 
@@ -21,31 +29,49 @@ from osprotocol.celery._process import CeleryProcess, Outcome
 from osprotocol.errors import EngineError, InvalidTransitionError, RecordedTraceback
 
 BY_CELERY = "celery"
-"""Who cancels the run of a task that Celery has reported as revoked."""
+"""The actor that is recorded when a run is cancelled because Celery has reported its task as revoked."""
 _DONE = "Celery reports "
+"""The prefix of a step result that completes the run, as in ``Celery reports SUCCESS: 42``."""
 _FIRST_EVENTS = 2
-"""Those of a run that was started and claimed."""
+"""The number of events of a run that was started and then claimed once."""
 _REQUEUE_S = 0.1
+"""How much longer a requeued message waits with each repetition."""
 _SHORT_WAIT_S = 0.25
+"""A task whose turn is at most this far away goes to Celery at once, and waits there."""
 _FIRST_SLEEP_S = 5
+"""How long a throttled task sleeps at first, unless its turn comes sooner."""
 
 
 class Throttle:
-    """Keeps tasks from occupying the pool while they wait for a rate limit, which Celery itself enforces."""
+    """Spaces out the deliveries of one Celery task that has a rate limit.
+
+    Celery enforces the limit itself, but a task that waited there would occupy one of the worker's threads. So each
+    task that cannot begin soon books a turn, which is a time to come back, and its run sleeps. All times are Unix
+    timestamps.
+
+    Attributes:
+        _began_at: when this throttle was created. Earlier bookings were made by another worker.
+        _free_at: when the rate limit allows the next task.
+        _booked_until: the first turn that no sleeping task has booked.
+    """
 
     def __init__(self, per_second: float, now: float) -> None:
         self._interval_s = 1 / per_second
         self._began_at = self._free_at = self._booked_until = now
 
-    def postpone(self, now: float, last: Outcome) -> Outcome | None:
-        """Return None if a task may go to Celery, or else its turn. `last` is the previous outcome of that task.
+    def postpone(self, now: float, previous: Outcome) -> Outcome | None:
+        """Return None if a task may go to Celery now, or else a `THROTTLED` outcome with its turn.
 
-        A task comes back before a distant turn, ever more rarely, in case a newer worker has an earlier one.
+        The outcome has the keys `booked` (when the turn was booked), `turn` and `seconds` (how long to sleep).
+        `previous` is the outcome of the same run's previous step, or empty. A task wakes before a distant turn, at
+        doubling intervals, in case a newer worker can offer an earlier turn.
         """
-        booked_at, turn = last.get("booked", now), last.get("turn", now)
-        has_turn = "turn" in last and booked_at >= self._began_at
+        booked_at, turn = previous.get("booked", now), previous.get("turn", now)
+        has_turn = "turn" in previous and booked_at >= self._began_at
+        # A task whose booked turn is still far away keeps that turn. Any other task begins or books a new turn.
         if not has_turn or turn <= now + _SHORT_WAIT_S:
             booked_at, turn = now, max(now, self._free_at, self._booked_until)
+            # A task whose turn has come waits only for the rate limit. A new task also waits for all booked turns.
             if (self._free_at if has_turn else turn) <= now + _SHORT_WAIT_S:
                 self._free_at = max(now, self._free_at) + self._interval_s
                 return None
@@ -55,12 +81,15 @@ class Throttle:
 
 
 class Tasks:
-    """The tasks of one worker.
+    """Defines the tasks through which one worker delivers messages to Celery.
 
     Args:
-        celery: executes them.
-        queue: is declared for them. Each run has the queue of its message.
+        celery: the process that executes the Celery tasks.
+        queue: the queue with which the tasks are declared. Each run overrides it with the queue of its message.
         catch_up: passes new revocations to Celery, and returns the worker's client.
+
+    Attributes:
+        prefetch: counts the outcomes in order to detect a burst. `_bridge.py` sets it if the pool allows prefetching.
     """
 
     def __init__(self, celery: CeleryProcess, queue: str, catch_up: Callable[[], Awaitable[Client]]) -> None:
@@ -69,34 +98,45 @@ class Tasks:
 
     @property
     def names(self) -> set[str]:
-        """Those that are defined."""
+        """The names of the tasks that have been defined, as `name_for` spells them."""
         return set(_deliveries)
 
     def define(self, celery_name: str, acks_late: bool = True, per_second: float = 0) -> None:
-        """Define one."""
+        """Define the task that delivers the messages of one Celery task.
+
+        Args:
+            celery_name: Celery's name of the task.
+            acks_late: whether the task may run again after a crash. If not, its step is ``at_most_once``.
+            per_second: the task's rate limit, or 0 for none.
+        """
         name, title = name_for(celery_name), title_for(celery_name)
         throttle = Throttle(per_second, time.time()) if per_second else None
         _deliveries[name] = functools.partial(self._deliver, acks_late, throttle)
         defined = osprotocol.task(name=name, title=title, queue=self._queue, at_most_once=not acks_late)(deliver)
         defined.function = _until_settled(defined.function)
 
-    async def _deliver(self, acks_late: bool, throttle: Throttle | None, message: str, last: Outcome) -> Any:
-        """Return an outcome that completes the run as text, and any other as it is."""
-        run_id, is_skipped = current_step().run_id, last.get("state") == SKIPPED
-        if throttle and not is_skipped and (postponed := throttle.postpone(time.time(), last)):
+    async def _deliver(self, acks_late: bool, throttle: Throttle | None, message: str, previous: Outcome) -> Any:
+        """Deliver a message once, and return the result of the step. `previous` is the previous outcome, or empty.
+
+        The result is text that begins with `_DONE` if it completes the run, and otherwise the outcome. Celery's `RETRY`
+        completes the run too, because a retry is a new message and so a new run.
+        """
+        run_id, is_skipped = current_step().run_id, previous.get("state") == SKIPPED
+        if throttle and not is_skipped and (postponed := throttle.postpone(time.time(), previous)):
             return postponed | {"run": run_id}
         client = await self._catch_up()
         if is_skipped:
-            outcome = await self._celery.ask("skip", message, last["value"])
+            outcome = await self._celery.ask("skip", message, previous["value"])
         else:
-            is_redelivered = last.get("state") == REQUEUED or (acks_late and await _has_lost_worker(client, run_id))
+            is_redelivered = previous.get("state") == REQUEUED or (acks_late and await _has_lost_worker(client, run_id))
             outcome = await self._celery.ask("deliver", message, is_redelivered)
-        if outcome["state"] == INTERRUPTED:  # raised during a shutdown, it leaves the step to the next worker
+        if outcome["state"] == INTERRUPTED:  # A step that raises during a shutdown is left to the next worker.
             raise WorkerLostError(outcome["text"])
         if self.prefetch is not None:
             self.prefetch.count(has_begun=outcome["state"] != BUSY)
         if outcome["state"] == states.REVOKED:
-            with suppress(InvalidTransitionError, EngineError):  # its result then says that it was revoked
+            # If the cancel fails, the run completes with a result that says that the task was revoked.
+            with suppress(InvalidTransitionError, EngineError):
                 await (await client.get(run_id)).cancel(outcome["text"], by=BY_CELERY)
         if outcome["state"] in (states.SUCCESS, states.RETRY, states.IGNORED):
             return _DONE + ": ".join(outcome.values())
@@ -104,39 +144,52 @@ class Tasks:
 
 
 _deliveries: dict[str, Callable[[str, Outcome], Awaitable[Any]]] = {}
-"""By the name of the task. What a closure holds would count as an argument of the step."""
+"""The function that delivers each task's messages, by task name.
+
+This is a global because the variables of a closure would count as arguments of the step.
+"""
 
 
 def deliver(args: str, kwargs: str, message: Hidden, *, after: Outcome | None = None) -> Any:
     """A Celery task. Send it with Celery."""
-    # Not `async`: a sync step needs one of the worker's slots, and keeps it until the coroutine has ended.
+    # This function is deliberately not `async`, although it returns a coroutine. A sync step needs one of the worker's
+    # thread slots, and keeps the slot until the coroutine has ended.
     return _deliveries[current_step().name](message, after or {})
 
 
 def is_not_logged_by_celery(record: logging.LogRecord) -> bool:
-    """A filter that keeps the failures of tasks out of our log. Celery logs them, by its own rules."""
-    about = vars(record)
-    return not (about.get("workflow") in _deliveries and about.get("error_type") and about.get("step") is None)
+    """Return False for a log record about the failed run of a Celery task, since Celery logs those by its own rules.
+
+    `_bridge.py` installs this as a filter of this library's logger.
+    """
+    fields = vars(record)
+    return not (fields.get("workflow") in _deliveries and fields.get("error_type") and fields.get("step") is None)
 
 
 async def _has_lost_worker(client: Client, run_id: str) -> bool:
-    """Return whether a run may have been delivered to a worker that is gone."""
+    """Return whether a run's message may already have been delivered to a worker that is gone.
+
+    That is so if the run was claimed more than once since its last completed step. If the events cannot be read, the
+    answer is True. The answer becomes the message's flag `redelivered`.
+    """
     with suppress(EngineError):
         run = await client.get(run_id)
-        if (last := run.snapshot.event) <= _FIRST_EVENTS:
+        if (last_event_number := run.snapshot.event) <= _FIRST_EVENTS:
             return False
-        claims = 0  # since the last outcome
+        claims = 0  # Counts the claims since the last completed step.
         async for event in run.events():
             claims = 0 if event.type == "step.completed" else claims + (event.type == "run.claimed")
-            if claims > 1 or event.number >= last:
+            if claims > 1 or event.number >= last_event_number:
                 return claims > 1
     return True
 
 
 def _until_settled(run_step: Callable[..., Any]) -> Callable[..., Any]:
-    """Repeat the step of a task until its message has an outcome.
+    """Wrap a task's workflow function so that it repeats the step until the message has a final outcome.
 
-    The step returns a failure instead of raising it: one that raises during a shutdown would count as interrupted.
+    `run_step` is the function that ``@task`` has generated, which executes the step once. The step returns a failure
+    instead of raising it, because a step that raises during a shutdown would count as interrupted. The wrapper raises
+    it instead.
     """
 
     @functools.wraps(run_step)
@@ -146,10 +199,13 @@ def _until_settled(run_step: Callable[..., Any]) -> Callable[..., Any]:
             if isinstance(outcome, str) and outcome.startswith(_DONE):
                 return outcome.removeprefix(_DONE)
             if not (isinstance(outcome, dict) and {"state", "run"} <= outcome.keys()):
-                outcome = {"state": SKIPPED, "value": outcome}  # a person's answer
+                # The step did not return this value: a person has skipped the step and supplied it.
+                outcome = {"state": SKIPPED, "value": outcome}
             elif outcome["state"] in (REQUEUED, THROTTLED):
                 await ctx.sleep(outcome.get("seconds", min(number * _REQUEUE_S, 60)))
-            elif outcome["state"] != BUSY and outcome["run"] == ctx.id:  # not that of a run which this one retries
+            # The outcome is final, unless the pool was busy or this run has inherited the outcome from the run that it
+            # retries.
+            elif outcome["state"] != BUSY and outcome["run"] == ctx.id:
                 break
             outcome = await run_step(ctx, *args, **kwargs | {"after": outcome | {"number": number}})
         if outcome["state"] == states.FAILURE:
@@ -160,8 +216,9 @@ def _until_settled(run_step: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _raise(outcome: Outcome) -> None:
-    """Raise an exception with the name, text and traceback of a task's own."""
-    kind = type(outcome["error"], (Exception,), {"__module__": "builtins"})
-    error = kind(outcome.get("text", ""))
+    """Raise an exception with the class name, text and traceback of the Celery task's exception."""
+    error_class = type(outcome["error"], (Exception,), {"__module__": "builtins"})
+    error = error_class(outcome.get("text", ""))
     error.__cause__ = RecordedTraceback(outcome["traceback"]) if "traceback" in outcome else None
-    reraise(kind, error)  # a traceback with only our frames is not recorded
+    # Raise from inside Celery's `reraise`, because a traceback that has only this library's frames is not recorded.
+    reraise(error_class, error)
