@@ -1,4 +1,8 @@
-"""On Django 6, a project may use both `django.tasks` and `django_tasks`. Each has its own classes and signals."""
+"""Finds the package of Django's tasks framework that a task belongs to.
+
+The framework exists twice: as `django.tasks` from Django 6 on, and as the backport `django_tasks`. A project on Django
+6 may use both. Each has its own classes and signals, so the backend must use those of each task's own package.
+"""
 
 from __future__ import annotations
 
@@ -8,15 +12,15 @@ from typing import Any
 
 
 def imported() -> list[Any]:
-    """Return the packages that are in use."""
+    """Return the task packages that this process has imported."""
     return [import_module(name) for name in ("django.tasks", "django_tasks") if name in sys.modules]
 
 
 def package_of_task(task: object) -> Any:
-    """Return the package of a task; None for any other object."""
-    return next((one for one in imported() if issubclass(type(task), one.base.Task)), None)
+    """Return the package whose `Task` class the object is an instance of, or None if the object is not a task."""
+    return next((package for package in imported() if issubclass(type(task), package.base.Task)), None)
 
 
 def signals_of(task: object) -> Any:
-    """Return the module with a task's signals."""
+    """Return the module `signals` of a task's package."""
     return import_module(f"{package_of_task(task).__name__}.signals")

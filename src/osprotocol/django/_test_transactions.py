@@ -1,4 +1,9 @@
-"""Lets a test client follow Django's ``atomic()`` blocks, so that a start with ``connection=`` waits for them."""
+"""Lets a test client follow Django's ``atomic()`` blocks, so that a start with ``connection=`` waits for the commit.
+
+In production, such a start is written in the caller's PostgreSQL transaction. A test client has a database of its own,
+so it holds the start back until the caller's transaction has committed. `testing/_caller_transactions.py` asks
+PostgreSQL for the outcome where it can, and otherwise uses `AtomicTransaction`.
+"""
 
 from __future__ import annotations
 
@@ -15,19 +20,29 @@ if TYPE_CHECKING:
 
 
 def can_ask_server(connection: Any) -> bool:
-    """Return whether PostgreSQL knows the outcome of a connection's transaction. That of a test never commits."""
+    """Return whether PostgreSQL can report the outcome of a connection's transaction.
+
+    It cannot inside a Django test case, whose enclosing transaction never commits.
+    """
     return connection.vendor == "postgresql" and not _is_in_test(connection)
 
 
 class AtomicTransaction(AfterCommit):
-    """Follows the open ``atomic()`` blocks of a connection as their callback, for a project that lacks our app.
+    """Tracks whether the open ``atomic()`` blocks of a connection commit, by being their ``on_commit`` callback.
+
+    This works without this library's Django app. The class extends `AfterCommit` only so that the code which looks for
+    that class treats it as a start. It has no runs of its own, so `input_by_id` is empty.
+
+    Attributes:
+        identity: the connection, by which the test client tells transactions apart.
 
     Raises:
-        InvalidOptionError: autocommit is off, so nothing tells of the commit.
+        InvalidOptionError: autocommit is off, so Django does not report the commit.
     """
 
-    def __init__(self, given: Any) -> None:
-        self._connection = connections[given.alias]
+    def __init__(self, connection: Any) -> None:
+        # The argument may be the proxy `django.db.connection`. Get the real connection of this thread.
+        self._connection = connections[connection.alias]
         self.identity: object = self._connection
         self.input_by_id = {}
         if _is_committed_by_hand(self._connection):
@@ -38,11 +53,14 @@ class AtomicTransaction(AfterCommit):
             _register(self._connection, self)
 
     def __call__(self) -> None:
-        """Note the commit."""
+        """Record that the transaction has committed."""
         self._is_committed = True
 
     def status(self) -> CommitStatus:
-        """Return the status now. A rollback removes the callbacks of its blocks."""
+        """Return the transaction's current status.
+
+        Django does not report a rollback, but it removes the callbacks of the blocks that were rolled back.
+        """
         is_registered = any(callback is self for _, callback, _ in list(self._connection.run_on_commit))
         if self._is_committed:
             return "committed"

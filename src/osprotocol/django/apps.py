@@ -1,4 +1,4 @@
-"""What the app does when Django starts."""
+"""The app's configuration, which connects this library to a Django project when Django starts."""
 
 from __future__ import annotations
 
@@ -21,6 +21,7 @@ from osprotocol.django.settings import (
 )
 
 _COMMANDS_THAT_CHECK = (["check"], ["osp"])
+"""The commands of `manage.py` that report wrong settings themselves, in the form of ``sys.argv[1:2]``."""
 
 
 class OSProtocolConfig(AppConfig):
@@ -30,22 +31,24 @@ class OSProtocolConfig(AppConfig):
     label = verbose_name = "osprotocol"
 
     def ready(self) -> None:
-        """Start the app.
+        """Check and apply the settings, make starts follow transactions, and import the apps' workflows.
 
         Raises:
-            ImproperlyConfigured: a setting is wrong. A web server runs no system checks, and would store its runs where
-                no worker looks.
+            ImproperlyConfigured: a setting is wrong. A system check would not be enough, because a web server runs no
+                checks and would store its runs where no worker looks.
         """
         checks.register(check_settings, CHECK_TAG)
         checks.register(check_deployment, CHECK_TAG, deploy=True)
-        checks.register(_check_sqlite)  # without the tag: of our commands, only workers print it
+        # This check has no tag, so among the commands of `manage.py osp`, only those that start a worker print it.
+        checks.register(_check_sqlite)
         errors = [error.msg for error in check_settings() if not error.is_silenced()]
         if errors:
             if sys.argv[1:2] in _COMMANDS_THAT_CHECK and "django.core.management" in sys.modules:
-                return  # they report it, without a traceback
+                return  # These commands run the system checks, which report the errors without a traceback.
             raise ImproperlyConfigured("\n".join(errors))
         apply_settings()
         setting_changed.connect(apply_setting)
         transactions.activate()
+        # Django rejects the ORM on an event loop, so sync callbacks such as `on_failed` must run in a thread.
         django_connections.runs_callbacks_in_thread = True
         _discovery.discover()

@@ -1,4 +1,11 @@
-"""`Backend`: executes the tasks of `django.tasks`, each as a workflow of one step."""
+"""The backend for Django's tasks framework, which executes each task as a workflow of one step.
+
+When Django's ``@task`` creates a task, `Backend.validate_task` defines a workflow for it. `Backend.enqueue` starts a
+run of that workflow, and `Backend.get_result` turns the run into Django's `TaskResult` (see `task_results.py`).
+
+The declared task is the object that the decorator made. ``task.using(...)`` returns a copy with another queue, priority
+or backend. A run stores such differences in labels, from which `_task_of` rebuilds the copy.
+"""
 
 from __future__ import annotations
 
@@ -36,10 +43,15 @@ _BACKEND_LABEL = "task-backend"
 _QUEUE_LABEL = "task-queue"
 _PRIORITY_LABEL = "task-priority"
 _HEAD_START_PER_PRIORITY_MS = 3_600_000
+"""Each point of priority moves a run one hour ahead in its queue."""
 _SETTINGS = ("BACKEND", "QUEUES", "OPTIONS")
+"""The keys that the backend's entry in ``TASKS`` may have. ``OPTIONS`` must be empty."""
 
 _task_by_workflow: dict[str, Any] = {}
-"""Filled when a task is defined. The database only has the key, so nothing but imported code is ever executed."""
+"""The declared tasks, by workflow name.
+
+The database holds only the name, and it is looked up here, so nothing but imported code is ever executed.
+"""
 
 
 class Backend(tasks_api.BaseTaskBackend):
@@ -54,29 +66,30 @@ class Backend(tasks_api.BaseTaskBackend):
     supports_priority = True
 
     def __init__(self, alias: str, params: dict[str, Any]) -> None:
-        where = f"TASKS[{alias!r}]"
+        setting_path = f"TASKS[{alias!r}]"
         if not apps.is_installed("osprotocol.django"):
-            raise ImproperlyConfigured(f"{where} needs 'osprotocol.django' in INSTALLED_APPS")
+            raise ImproperlyConfigured(f"{setting_path} needs 'osprotocol.django' in INSTALLED_APPS")
         if unknown := [*(name for name in params if name not in _SETTINGS), *params.get("OPTIONS", ())]:
-            raise ImproperlyConfigured(f"{where} has no option {unknown[0]!r}; it takes only BACKEND and QUEUES")
+            raise ImproperlyConfigured(f"{setting_path} has no option {unknown[0]!r}; it takes only BACKEND and QUEUES")
         if isinstance(params.get("QUEUES"), str):
-            raise ImproperlyConfigured(f"{where}['QUEUES'] must be a list of names")
+            raise ImproperlyConfigured(f"{setting_path}['QUEUES'] must be a list of names")
         super().__init__(alias, params)
         try:
             for name in self.queues:
+                # This raises if the name is not valid for a queue.
                 queue_name(name)
         except OSProtocolError as error:
-            raise ImproperlyConfigured(f"{where}['QUEUES']: {error}") from None
+            raise ImproperlyConfigured(f"{setting_path}['QUEUES']: {error}") from None
 
     @cached_property
     def _package(self) -> Any:
-        """The package that has loaded this backend."""
-        loaders = (one for one in imported() if self in one.task_backends.all(initialized_only=True))
+        """The package that has loaded this backend: `django.tasks` or its backport `django_tasks`."""
+        loaders = (package for package in imported() if self in package.task_backends.all(initialized_only=True))
         return next(loaders, sys.modules[tasks_api.base.__package__])
 
     @cached_property
     def task_class(self) -> Any:
-        """What ``@task`` creates."""
+        """The class of the tasks that ``@task`` creates for this backend."""
         return self._package.base.Task
 
     def validate_task(self, task: Any) -> None:
@@ -85,10 +98,12 @@ class Backend(tasks_api.BaseTaskBackend):
         self._workflow_of(task)
 
     def define(self, declared: Any) -> str:
-        """Define the workflow of a task, and return its name.
+        """Define the workflow of a declared task, unless it is already defined, and return its name.
 
-        The copies for other queues only finish the runs that 0.2.0 started with ``using(queue_name=...)``.
+        Old releases only: a variant named ``NAME:QUEUE`` is defined for each other queue of the backend. The variants
+        only finish the runs that 0.2.0 started with ``using(queue_name=...)``.
         """
+        # Workflow names are ASCII, so escape other characters: "é" becomes "-xe9".
         name: str = declared.module_path.encode("ascii", "backslashreplace").decode().replace("\\", "-")
         for queue in {declared.queue_name, *self.queues}:
             variant = name if queue == declared.queue_name else f"{name}:{queue}"
@@ -105,9 +120,9 @@ class Backend(tasks_api.BaseTaskBackend):
         workflow, start_at = self._workflow_of(task), task.run_after
         if start_at is not None and timezone.is_naive(start_at):
             start_at = timezone.make_aware(start_at, timezone.get_default_timezone())
-        is_declared = self.alias == _task_by_workflow[workflow.name].backend
+        is_declared_backend = self.alias == _task_by_workflow[workflow.name].backend
         workflow = workflow.with_options(
-            start_at=start_at, labels=None if is_declared else {_BACKEND_LABEL: self.alias}
+            start_at=start_at, labels=None if is_declared_backend else {_BACKEND_LABEL: self.alias}
         )
         if task.queue_name != workflow.queue:
             labels = {**workflow.run_options.labels, _QUEUE_LABEL: task.queue_name}
@@ -119,6 +134,7 @@ class Backend(tasks_api.BaseTaskBackend):
         args, kwargs = _as_json(args), _as_json(kwargs)
         run = osprotocol.blocking().start(workflow, args, kwargs)
         result = task_results.new_result(task, run.id, args, kwargs, timezone.now())
+        # The run may not be visible before the commit. Keep the result with each open transaction, for `get_result`.
         for connection in filter(open_blocks, connections.all(initialized_only=True)):
             connection.on_commit(_Uncommitted(result))
         signals_of(task).task_enqueued.send(type(self), task_result=result)
@@ -130,29 +146,31 @@ class Backend(tasks_api.BaseTaskBackend):
         Raises:
             TaskResultDoesNotExist: there is no such run, or it is not one of a task that this process has imported.
         """
-        missing = self._package.exceptions.TaskResultDoesNotExist
+        not_found_error = self._package.exceptions.TaskResultDoesNotExist
         try:
             run = osprotocol.blocking().get(str(result_id))
         except (RunNotFoundError, AmbiguousRunIdError):
+            # The task may have been enqueued in a transaction of this thread that has not committed yet.
             for connection in connections.all(initialized_only=True):
                 for _, callback, _ in connection.run_on_commit:
                     if isinstance(callback, _Uncommitted) and callback.result.id == result_id:
                         return replace(callback.result)
-            raise missing(result_id) from None
+            raise not_found_error(result_id) from None
         snapshot = run.snapshot
         if snapshot.id != result_id:
-            raise missing(result_id)  # only its first characters
+            raise not_found_error(result_id)  # `get` also accepts a prefix of an id, but Django requires the exact id.
         if snapshot.workflow not in _task_by_workflow:
-            raise missing(f"{result_id} is a run of {snapshot.workflow!r}, which is not a task of this process")
+            raise not_found_error(f"{result_id} is a run of {snapshot.workflow!r}, which is not a task of this process")
         events = []
+        # The stream would wait for further events, so stop at the last event that the snapshot includes.
         for event in run.events():
             events.append(event)
             if event.number >= snapshot.event:
                 break
-        given = events[0].data["input"] if events[0].large is None else run.read_value(events[0].large)
+        run_input = events[0].data["input"] if events[0].large is None else run.read_value(events[0].large)
         value = run.result() if snapshot.status is RunStatus.COMPLETED else None
         task = _task_of(snapshot.workflow, snapshot.labels)
-        return task_results.stored_result(task, snapshot, events, given, value)
+        return task_results.stored_result(task, snapshot, events, run_input, value)
 
 
 def _as_json(value: Any) -> Any:
@@ -161,7 +179,11 @@ def _as_json(value: Any) -> Any:
 
 
 class _Uncommitted:
-    """Keeps a result among the callbacks of its transaction, so it can be read until the commit or a rollback."""
+    """An ``on_commit`` callback that does nothing but hold the result of a task enqueued in that transaction.
+
+    Django drops the callback at the commit or at a rollback, so `Backend.get_result` finds the result for exactly as
+    long as it is uncommitted.
+    """
 
     def __init__(self, result: Any) -> None:
         self.result = result
@@ -172,15 +194,16 @@ class _Uncommitted:
 
 def _declared(task: Any) -> Any:
     """Return a task as its decorator made it, before any ``using()``."""
-    found: Any = getattr(sys.modules.get(task.func.__module__), task.func.__name__, None)
-    if package_of_task(found) and found.func is task.func:
-        return found
-    # It is being defined, or has another name than its function: then the first that we saw counts.
-    return next((one for one in _task_by_workflow.values() if one.func is task.func), task)
+    module_member: Any = getattr(sys.modules.get(task.func.__module__), task.func.__name__, None)
+    if package_of_task(module_member) and module_member.func is task.func:
+        return module_member
+    # The module does not have the task under its function's name, because the decorator is still running or the task
+    # has another name. Use the first task that was defined for this function.
+    return next((defined_task for defined_task in _task_by_workflow.values() if defined_task.func is task.func), task)
 
 
 def _task_of(workflow: str, labels: dict[str, str]) -> Any:
-    """Return the task as it was enqueued."""
+    """Return the task as it was enqueued: the declared task, with the queue, backend and priority in a run's labels."""
     declared = _task_by_workflow[workflow]
     backend = labels.get(_BACKEND_LABEL, declared.backend)
     queue = labels.get(_QUEUE_LABEL, find_workflow(workflow).queue)
@@ -188,6 +211,8 @@ def _task_of(workflow: str, labels: dict[str, str]) -> Any:
 
 
 def _define_workflow(name: str, declared: Any, queue: str) -> None:
+    """Define and register the workflow `name`, whose only step calls the function of a declared task."""
+
     def execute(args: list[Any] = [], kwargs: dict[str, Any] = {}) -> Any:  # noqa: B006 - they are only read
         call = _TaskAttempt(args, kwargs)
         try:
@@ -209,8 +234,11 @@ def _define_workflow(name: str, declared: Any, queue: str) -> None:
         return value
 
     function: Any = execute_async if inspect.iscoroutinefunction(declared.func) else execute
+    # Make the step appear under the name and docstring of the user's function.
     for attribute in ("__module__", "__name__", "__qualname__", "__doc__"):
         setattr(function, attribute, getattr(declared.func, attribute))
+    # Step hooks should see the task's own parameters instead of `args` and `kwargs`. `_runtime/step_hooks.py` calls
+    # `__osp_arguments__` to convert them. The None stands in for Django's context argument.
     called = partial(declared.func, None) if declared.takes_context else declared.func
     function.__osp_arguments__ = partial(named_arguments, called)
     define_task(name=name, queue=queue, raises=(Exception,))(function)
@@ -218,10 +246,13 @@ def _define_workflow(name: str, declared: Any, queue: str) -> None:
 
 
 class _TaskAttempt:
-    """One attempt of a task, in its step. Sends the signals.
+    """One attempt of a Django task, which keeps its `TaskResult` up to date and sends Django's signals.
+
+    The step creates the object, which sends `task_started`. It then calls `function`, and finally `succeed` or `fail`,
+    which send `task_finished`.
 
     Attributes:
-        function: the task's function, with its arguments.
+        function: the task's function, with its arguments bound.
     """
 
     def __init__(self, args: list[Any], kwargs: dict[str, Any]) -> None:
@@ -229,7 +260,8 @@ class _TaskAttempt:
         state, self._clock = claim.state, claim.owner.clock
         task = _task_of(state.workflow, RunLabels(decode(state.labels)).user)
         self._sender = type(task.get_backend())
-        if state.epoch == 1:  # the first worker, which need not read what others did
+        # This is the first claim of the run, so there are no earlier attempts to read from the database.
+        if state.epoch == 1:
             result = task_results.new_result(task, state.id, args, kwargs, to_datetime(state.created_at))
             task_results.mark_started(result, str(state.owner), to_datetime(state.started_at or state.created_at))
         else:
@@ -248,12 +280,17 @@ class _TaskAttempt:
         self._finish()
 
     def _finish(self) -> None:
-        # Django logs a receiver's exception, which must not change the outcome of a task that has had its effect.
+        # `send_robust` only logs a receiver's exception, which must not change the outcome of a task that has had its
+        # effect.
         signals_of(self._result.task).task_finished.send_robust(self._sender, task_result=self._result)
 
 
 def define_imported_tasks() -> None:
-    """Check ``TASKS``, and define the workflows of the apps' tasks that ``using(backend=...)`` may send here."""
+    """Define workflows for all tasks in the apps' `tasks.py`, including those declared for other backends.
+
+    ``using(backend=...)`` can send any task to this backend, so a worker must know them all. Loading the backends also
+    checks the setting ``TASKS``.
+    """
     modules = [sys.modules.get(f"{app.name}.tasks") for app in apps.get_app_configs()]
     members = [member for module in modules if module is not None for member in vars(module).values()]
     for backend in (tasks_api.backends[alias] for alias in tasks_api.backends):

@@ -1,4 +1,8 @@
-"""Keeps the runs of Django's tests out of the real database, as Django does with their rows and their mail."""
+"""Keeps the runs of Django's tests out of the real database, as Django does with their rows and their mail.
+
+Without this, a test of a view that starts a run would store that run where real workers execute it. The module sets the
+hook `redirect` in `_blocking/routes.py`, which applies to blocking calls while no client is connected.
+"""
 
 from __future__ import annotations
 
@@ -21,18 +25,22 @@ def keep_tests_away() -> None:
 
 
 def _redirect(real_url: str | None, target: Target) -> Target:
-    state = getattr(sys.modules.get("django.test.utils"), "_TestState", None)
-    is_in_test = hasattr(state, "saved_data")  # from `setup_test_environment`, which every test runner calls
+    """Return the temporary database during a test that has left ``OSP_URL`` at `real_url`, and otherwise `target`."""
+    test_state = getattr(sys.modules.get("django.test.utils"), "_TestState", None)
+    # Django's `setup_test_environment`, which every test runner calls, sets this attribute.
+    is_in_test = hasattr(test_state, "saved_data")
     return _temporary() if is_in_test and os.environ.get("OSP_URL") == real_url else target
 
 
 @cache
 def _temporary() -> Target:
-    folder, process = tempfile.mkdtemp(prefix="osprotocol-test-"), os.getpid()
+    """Return a temporary SQLite database, which is the same for all calls and is deleted at exit."""
+    folder, creator_pid = tempfile.mkdtemp(prefix="osprotocol-test-"), os.getpid()
 
     @atexit.register
     def remove() -> None:
-        if os.getpid() == process:
+        # A forked child inherits this function, and must not delete its parent's database.
+        if os.getpid() == creator_pid:
             close_clients()
             shutil.rmtree(folder, ignore_errors=True)
 

@@ -1,4 +1,9 @@
-"""The settings that the app reads, and their system checks."""
+"""Applies the Django settings ``OSP_URL`` and ``OSP_TOKEN``, and checks all of the app's settings.
+
+The rest of the library reads only environment variables, so the two settings are copied into the environment. `apps.py`
+does that at startup, and registers the check functions with Django's system checks. ``OSP_THREADS`` is only checked
+here; `_runtime/django_connections.py` reads it.
+"""
 
 from __future__ import annotations
 
@@ -17,31 +22,38 @@ from osprotocol.connect import connect
 from osprotocol.errors import OSProtocolError
 
 CHECK_TAG: Final = "osprotocol"
+"""The tag of the system checks that every command of ``manage.py osp`` runs."""
 _VARIABLES = ("OSP_URL", "OSP_TOKEN")
 """Settings that replace the environment variable of the same name."""
 _NAMES = (*_VARIABLES, "OSP_THREADS")
+"""All settings of the app."""
 
 _replaced: dict[str, str | None] = {}
+"""The original value of each environment variable that a setting has replaced, or None if it was unset."""
 
 
 def apply_settings() -> None:
-    """Put the settings where every client, command and child process looks for them."""
+    """Copy the settings into the environment, where every client, command and child process looks for them."""
     for name in _VARIABLES:
         apply_setting(name)
 
 
 def apply_setting(setting: str, **_: Any) -> None:
-    """Apply one setting, or restore its variable if it is no longer set. Receives ``setting_changed``."""
+    """Copy one setting into its environment variable, or restore the variable if the setting is no longer set.
+
+    This also receives Django's signal ``setting_changed``, so that ``override_settings`` works in tests.
+    """
     if setting not in _VARIABLES:
         return
     value = getattr(settings, setting, None)
-    if value and is_url(value):  # `check_settings` reports other types
+    # `is_url` checks only the type, so it accepts a token too. `check_settings` reports values of other types.
+    if value and is_url(value):
         _replaced.setdefault(setting, os.environ.get(setting))
         os.environ[setting] = text_of(value)
     elif setting in _replaced:
         os.environ.pop(setting, None)
-        if (before := _replaced.pop(setting)) is not None:
-            os.environ[setting] = before
+        if (original := _replaced.pop(setting)) is not None:
+            os.environ[setting] = original
 
 
 def check_settings(**_: Any) -> list[checks.CheckMessage]:
@@ -60,7 +72,11 @@ def check_deployment(**_: Any) -> list[checks.CheckMessage]:
 
 
 def _check_sqlite(**_: Any) -> list[checks.CheckMessage]:
-    """Warn if tasks can collide in SQLite: a transaction that has read fails at once if another one writes."""
+    """Warn of each SQLite database of the project in which concurrent tasks can fail.
+
+    In SQLite's default transaction mode, a transaction that has read and then writes fails at once if another one is
+    writing.
+    """
     hint = "Set OSP_THREADS = 1. Or set 'transaction_mode': 'IMMEDIATE' in its OPTIONS, if tasks may run concurrently."
     return [
         checks.Warning(f"Concurrent tasks can fail with 'database is locked' in {alias!r}.", hint, id="osprotocol.W002")
@@ -72,7 +88,9 @@ def _check_sqlite(**_: Any) -> list[checks.CheckMessage]:
 
 
 def _unknown_names() -> Iterator[str]:
+    """Yield an error message for each setting that seems to be meant for this app, but does not exist."""
     for name in dir(settings):
+        # Also catch transposed letters, as in OPS_URL.
         is_swapped = sorted(name) == sorted("OSP_URL") and not hasattr(settings, "OSP_URL")
         if name not in _NAMES and (is_swapped or name == "OSP" or name.startswith(("OSP_", "OSPROTOCOL"))):
             close = difflib.get_close_matches(name.replace("OSPROTOCOL", "OSP"), _NAMES, 1, 0.75)
@@ -81,6 +99,7 @@ def _unknown_names() -> Iterator[str]:
 
 
 def _address_problems() -> Iterator[str]:
+    """Yield an error message if ``OSP_URL`` or ``OSP_TOKEN`` is invalid, or the URL is one of Django's SQLite files."""
     url, token = (getattr(settings, name, None) for name in _VARIABLES)
     if url is not None and not is_url(url):
         yield f"OSP_URL must be a URL or a path, not {type(url).__name__}"
@@ -88,7 +107,8 @@ def _address_problems() -> Iterator[str]:
         yield f"OSP_TOKEN must be a string, not {type(token).__name__}"
     elif url or token:
         try:
-            connect(url or None, worker=False, token=token or None)  # it only connects when it is opened
+            # This only validates the arguments, since a client does not connect until it is opened.
+            connect(url or None, worker=False, token=token or None)
         except OSProtocolError as error:
             yield f"{'OSP_URL or OSP_TOKEN' if token else 'OSP_URL'} is not valid: {error}"
             return
@@ -99,13 +119,16 @@ def _address_problems() -> Iterator[str]:
 
 
 def _thread_problems() -> Iterator[str]:
+    """Yield an error message if ``OSP_THREADS`` is invalid."""
     try:
+        # The call validates the setting. Its argument and result do not matter.
         max_step_threads(1)
     except OSProtocolError as error:
         yield str(error)
 
 
 def _file_of(address: str) -> Path | None:
+    """Return the SQLite file that an address names, or None for PostgreSQL, a server or an invalid address."""
     try:
         return None if is_postgres(address) or is_server(address) else Path(path_of(address))
     except OSProtocolError:  # `check_settings` reports it

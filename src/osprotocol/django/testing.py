@@ -1,4 +1,9 @@
-"""`Lender`: lets steps use the connections of a test, so that they see its uncommitted rows."""
+"""Lets the steps of a test use the test's Django connections, so that they see its uncommitted rows.
+
+A Django test case runs in a transaction that never commits, and each thread has its own connections. A step runs in
+another thread, so it would not see the test's data. `testing/blocking.py` therefore creates a `Lender` in the test's
+thread, and runs each step inside `Lender.lent`.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +20,10 @@ from osprotocol.django.transactions import AfterCommit
 
 
 class Lender:
-    """Has the connections of the thread that creates it. The caller sees to it that one thread uses them at a time."""
+    """Lends the Django connections of the thread that creates it to other threads.
+
+    The caller must ensure that only one thread uses the connections at a time, which `testing/turns.py` does.
+    """
 
     def __init__(self) -> None:
         self._thread = threading.get_ident()
@@ -28,33 +36,40 @@ class Lender:
 
     @contextmanager
     def lent(self) -> Iterator[None]:
-        """Make them the connections of the calling thread."""
+        """Make the test's connections those of the calling thread, for the duration of the block."""
         with ExitStack() as stack:
-            own = {one.alias: one for one in connections.all(initialized_only=True)}
+            previous_by_alias = {existing.alias: existing for existing in connections.all(initialized_only=True)}
             for connection in self._connections:
+                # Without this, Django rejects the use of a connection in another thread than the one that created it.
                 connection.inc_thread_sharing()
                 stack.callback(connection.dec_thread_sharing)
                 connections[connection.alias] = connection
-                stack.callback(_restore, connection.alias, own.get(connection.alias))
+                stack.callback(_restore, connection.alias, previous_by_alias.get(connection.alias))
                 if connection.in_atomic_block:
                     stack.enter_context(_keeping_transaction(connection))
             yield
 
     @contextmanager
     def committing_blocks(self, after_block: Callable[[], None]) -> Iterator[None]:
-        """Store the starts of an ``atomic()`` block at its end, also inside a test's transaction, which never commits.
+        """Treat the end of the application's outermost ``atomic()`` block as a commit for the runs that it has started.
+
+        Such starts wait for ``on_commit`` (see `transactions.py`), which Django never calls inside a test's
+        transaction. So this patches `Atomic.__exit__` to store them. The application's own callbacks are not called.
 
         Args:
-            after_block: called when the connections can be lent again.
+            after_block: called after each such block, if the connections can be lent again.
         """
-        leave = transaction.Atomic.__exit__
+        original_exit = transaction.Atomic.__exit__
 
         def leave_and_start(block: Any, *error: Any) -> None:
-            leave(block, *error)
+            original_exit(block, *error)
             connection = transaction.get_connection(block.using)
+            # Nothing would commit here in production: the block is the test case's own, is nested, or must be rolled
+            # back.
             if block._from_testcase or open_blocks(connection) or connection.needs_rollback:
                 return
-            for _, callback, _ in list(connection.run_on_commit):  # a rollback has removed those of its block
+            # If the block was rolled back, Django has already removed its callbacks.
+            for _, callback, _ in list(connection.run_on_commit):
                 if isinstance(callback, AfterCommit):
                     callback()
             if self.can_lend:
@@ -64,27 +79,34 @@ class Lender:
             yield
 
 
-def _restore(alias: str, own: Any) -> None:
-    if own is not None:
-        connections[alias] = own
+def _restore(alias: str, previous: Any) -> None:
+    """Give the calling thread its previous connection for `alias` back, or none if `previous` is None."""
+    if previous is not None:
+        connections[alias] = previous
     else:
-        with suppress(AttributeError):  # the step has removed it
+        with suppress(AttributeError):  # The step may have removed the connection already.
             del connections[alias]
 
 
 @contextmanager
 def _keeping_transaction(connection: Any) -> Iterator[None]:
-    """Keep the test's transaction alive, whether a step closes the connection or its SQL fails."""
+    """Keep the test's transaction usable, even if a step closes the connection or its SQL fails.
+
+    The step runs in a savepoint, and `close` does nothing meanwhile.
+    """
+    # The transaction is already broken, so it cannot have a savepoint.
     if connection.needs_rollback:
         yield
         return
     savepoint = transaction.atomic(connection.alias)
+    # Mark the block as Django marks those of a test case, so that it does not count as the application's transaction.
     savepoint._from_testcase = True
     savepoint.__enter__()
     try:
         with patch.object(connection, "close", lambda: None):
             yield
     finally:
-        # The writes of a step that raises stay, as in production, unless the database has aborted the transaction.
+        # Exit as if there were no exception. The writes of a step that raises then stay, as in production, unless the
+        # database has aborted the transaction.
         with suppress(DatabaseError):
             savepoint.__exit__(None, None, None)

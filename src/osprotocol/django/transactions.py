@@ -1,4 +1,16 @@
-"""Starts of the blocking client that honour ``atomic()``: they join the transaction, or wait for its commit."""
+"""Makes the starts of the blocking client follow Django's ``atomic()`` blocks.
+
+A run that is started in a transaction must exist only if that transaction commits. `activate` routes every start
+through `_store`, which chooses one of three ways:
+
+- Joined: if the runs are in the same PostgreSQL database, they are written in the transaction itself.
+- Deferred: otherwise the caller gets handles at once, and an ``on_commit`` callback stores the runs.
+- Immediate: outside a transaction, the runs are stored at once.
+
+The code relies on Django's list `connection.run_on_commit`, whose entries are ``(savepoint ids, callback, robust)``. A
+rollback to a savepoint removes the entries whose ids contain that savepoint. An interrupt is an exception that a signal
+handler raises, such as `KeyboardInterrupt`.
+"""
 
 from __future__ import annotations
 
@@ -31,49 +43,65 @@ from osprotocol.errors import IdempotencyConflictError, RunNotFoundError
 
 _log = logging.getLogger("osprotocol")
 _can_join: WeakKeyDictionary[Any, dict[tuple[str, ...], bool]] = WeakKeyDictionary()
-"""By engine, and by the settings of a connection."""
+"""Caches whether runs can be stored on a Django connection, by engine and then by the connection's settings."""
 _joined_aliases: list[str] = []
-"""The databases in whose transactions this process has started runs with keys."""
+"""The aliases of the databases on whose connections this process has stored runs with idempotency keys."""
 
 
 def activate() -> None:
-    """Make the blocking client honour Django's transactions and tests. Call it once ``OSP_URL`` is set."""
+    """Make the blocking client follow Django's transactions, and isolate tests. Call this after ``OSP_URL`` is set."""
     all_starts.store = _store
     routes.is_in_sqlite_transaction = _is_in_sqlite_transaction
     keep_tests_away()
 
 
 def _is_in_test(connection: Any) -> bool:
+    """Return whether a connection is inside the ``atomic()`` block of a test case, which `open_blocks` leaves out."""
     return bool(open_blocks(connection) != connection.atomic_blocks)
 
 
 def _is_in_sqlite_transaction() -> bool:
-    return any(one.vendor == "sqlite" and one.in_atomic_block for one in connections.all(initialized_only=True))
+    return any(
+        connection.vendor == "sqlite" and connection.in_atomic_block
+        for connection in connections.all(initialized_only=True)
+    )
 
 
 def _store(starts: Starts) -> Handles:
-    given: Any = starts.options.connection
-    if given is None:
-        atomic = candidates = [one for one in connections.all(initialized_only=True) if open_blocks(one)]
-        if not atomic and starts.options.idempotency_key is not None and asyncio._get_running_loop() is None:
-            # Another thread's transaction may hold this key, and the writer that all share must not wait for it.
-            candidates = [one for one in map(connections.__getitem__, _joined_aliases[:1]) if _commits_at_once(one)]
-    elif isinstance(given, ConnectionProxy | BaseDatabaseWrapper):
-        chosen = connections[given.alias] if isinstance(given, ConnectionProxy) else given
+    """Store the runs of one call as a joined, deferred or immediate start, and return their handles."""
+    # `in_atomic` has the connections whose commit a deferred start must wait for, and `candidates` those on which the
+    # runs might be written. A start can join only if there is exactly one candidate.
+    requested: Any = starts.options.connection
+    if requested is None:
+        in_atomic = candidates = [
+            connection for connection in connections.all(initialized_only=True) if open_blocks(connection)
+        ]
+        if not in_atomic and starts.options.idempotency_key is not None and asyncio._get_running_loop() is None:
+            # Another thread's open transaction may have stored a run with this key, and this start would then wait for
+            # it. Write on this thread's own Django connection, so that the writer which all threads share is not
+            # blocked.
+            candidates = [
+                connection
+                for connection in map(connections.__getitem__, _joined_aliases[:1])
+                if _commits_at_once(connection)
+            ]
+    elif isinstance(requested, ConnectionProxy | BaseDatabaseWrapper):
+        chosen = connections[requested.alias] if isinstance(requested, ConnectionProxy) else requested
         starts, candidates = starts.with_options(connection=None), [chosen]
-        atomic = candidates if open_blocks(chosen) else []
+        in_atomic = candidates if open_blocks(chosen) else []
     else:
+        # The connection is not Django's, but that of psycopg or SQLAlchemy, for example. The engine handles it.
         return starts.store()
     if len(candidates) == 1 and _joins(starts, candidates[0]):
         return _store_within(starts, candidates[0])
-    return _store_after(starts, atomic) if atomic else starts.store()
+    return _store_after(starts, in_atomic) if in_atomic else starts.store()
 
 
 # -------------------------------------------------------------------------------- in the transaction
 
 
 def _joins(starts: Starts, connection: Any) -> bool:
-    """Return whether the runs can be stored on a connection, with the same effect as elsewhere."""
+    """Return whether the runs can be written on a Django connection, with the same effect as an ordinary start."""
     limit = starts.options.limit or starts.runs[0].workflow.options.limit
     if (
         connection.vendor != "postgresql"
@@ -83,61 +111,79 @@ def _joins(starts: Starts, connection: Any) -> bool:
         or (starts.is_many and limit is not None and limit.when_full != "wait")
     ):
         return False
-    place = tuple(str(connection.settings_dict.get(name)) for name in ("HOST", "PORT", "NAME", "USER", "OPTIONS"))
+    settings_key = tuple(
+        str(connection.settings_dict.get(name)) for name in ("HOST", "PORT", "NAME", "USER", "OPTIONS")
+    )
     is_manual = _is_committed_by_hand(connection)
 
     async def ask(client: Client) -> bool:
         engine: Any = engine_of(client)
         if engine.name != "embedded":
             return False
-        if engine.store.path is not None:  # a test client can follow a transaction that has no ``on_commit``
+        # The runs are in SQLite, so they cannot really join. But a test client, which has `pending_starts`, can follow
+        # a transaction for which Django calls no ``on_commit``.
+        if engine.store.path is not None:
             return is_manual and engine.store.pending_starts is not None
         from osprotocol._postgres.caller.transaction import can_store_on
 
-        known = _can_join.setdefault(engine, {})
-        if place not in known:
-            known[place] = await can_store_on(connection, engine.store.address.schema, engine.readers)
-        return known[place]
+        can_join_by_settings = _can_join.setdefault(engine, {})
+        if settings_key not in can_join_by_settings:
+            can_join_by_settings[settings_key] = await can_store_on(
+                connection, engine.store.address.schema, engine.readers
+            )
+        return can_join_by_settings[settings_key]
 
     return starts.route.call(ask)
 
 
 def _is_committed_by_hand(connection: Any) -> bool:
-    """Return whether a connection has autocommit off outside of ``atomic()``, so that Django calls no ``on_commit``."""
+    """Return whether the application must call ``commit()`` itself, because autocommit is off outside ``atomic()``.
+
+    The end of an ``atomic()`` block then commits nothing, and calls no ``on_commit`` callbacks.
+    """
+    # Inside a block, autocommit is always off, and `commit_on_exit` says whether it was on before the block.
     return not (connection.commit_on_exit if connection.in_atomic_block else _commits_at_once(connection))
 
 
 def _commits_at_once(connection: Any) -> bool:
+    """Return whether a connection is in autocommit mode. Unlike Django's `get_autocommit`, this does not connect."""
     return bool(connection.settings_dict["AUTOCOMMIT"] if connection.connection is None else connection.autocommit)
 
 
 def _store_within(starts: Starts, connection: Any) -> Handles:
+    """Write the runs on a Django connection, as part of its current transaction."""
     if starts.options.idempotency_key is not None and connection.alias not in _joined_aliases:
         _joined_aliases.append(connection.alias)
     joined = starts.with_options(connection=connection)
-    with transaction.atomic(connection.alias) if starts.is_many else nullcontext():  # all of them or none
-        return [handle for one in _singly(joined) for handle in one.store()]
+    # The runs of `start_many` are written one by one, so a block makes sure that all or none are stored.
+    with transaction.atomic(connection.alias) if starts.is_many else nullcontext():
+        return [handle for single in _singly(joined) for handle in single.store()]
 
 
 def _singly(starts: Starts) -> list[Starts]:
-    """Split the starts of `start_many` into single ones, each with its key."""
+    """Split the starts of `start_many` into single starts, with the idempotency keys ``KEY/0``, ``KEY/1`` and so on."""
     if not starts.is_many:
         return [starts]
     key = starts.options.idempotency_key
     singles = [replace(starts, runs=[run], is_many=False) for run in starts.runs]
-    return singles if key is None else [one.with_options(idempotency_key=f"{key}/{n}") for n, one in enumerate(singles)]
+    return (
+        singles
+        if key is None
+        else [single.with_options(idempotency_key=f"{key}/{number}") for number, single in enumerate(singles)]
+    )
 
 
 # ---------------------------------------------------------------------------------- after the commit
 
 
-def _store_after(starts: Starts, atomic: list[Any]) -> Handles:
-    """Return handles now, and store the runs when all these connections have committed.
+def _store_after(starts: Starts, in_atomic: list[Any]) -> Handles:
+    """Return handles at once, and store the runs when all connections in `in_atomic` have committed.
 
-    A key determines the id of its run on every engine and server, so a start without a key gets a random one.
+    The handles need their ids before the runs exist. An idempotency key determines the id of its run on every engine
+    and server, so a start without a key gets a random key.
     """
     workflow, given_key = starts.runs[0].workflow, starts.options.idempotency_key
-    for one in atomic:
+    for one in in_atomic:
         if not (one.commit_on_exit or one.settings_dict["AUTOCOMMIT"] or _is_in_test(one)):
             raise transaction.TransactionManagementError(
                 f"a run of {workflow.name!r} would never start: it must wait for on_commit, which Django does not call "
@@ -147,37 +193,48 @@ def _store_after(starts: Starts, atomic: list[Any]) -> Handles:
     keys = [f"{key}/{number}" for number in range(len(starts.runs))] if starts.is_many else [key]
     ids = [derived_id(workflow.name, one) for one in keys]
     if starts.route.call(lambda client: _check(client, starts, None if given_key is None else ids)):
-        return starts.store()  # this starts nothing, and reports another input at once
+        # All runs exist already, so this starts nothing. It raises at once if their input differs.
+        return starts.store()
     input_by_id = {run_id: run._data for run_id, run in zip(ids, starts.runs, strict=True)}
     if given_key is not None:
-        _check_waiting(atomic[0], workflow, keys, input_by_id)
+        _check_waiting(in_atomic[0], workflow, keys, input_by_id)
     handles: Handles = [BlockingExecution(starts.route, run_id, workflow) for run_id in ids]
-    waiting = _Waiting(starts.with_options(idempotency_key=key), handles, {one.alias for one in atomic}, input_by_id)
-    for connection in atomic:
+    waiting = _Waiting(starts.with_options(idempotency_key=key), handles, {one.alias for one in in_atomic}, input_by_id)
+    for connection in in_atomic:
         _register(connection, AfterCommit(waiting, connection.alias))
     return handles
 
 
 def _register(connection: Any, callback: AfterCommit) -> None:
-    """Do as ``on_commit``, but share the fate of the rows in two more cases.
+    """Register a callback like ``on_commit``, but so that it runs exactly if the transaction's rows are committed.
 
-    The callback goes ahead of the application's own, since one that raises makes Django skip the later ones. And the
-    rollback to a savepoint of ``transaction.savepoint()`` removes it too.
+    There are two differences. The callback goes ahead of the application's own callbacks, because Django skips the
+    remaining callbacks when one raises. And a rollback to a savepoint from ``transaction.savepoint()`` removes it too.
+
+    Outside of tests, the list then has the callbacks of the starts, one `_HeldInterrupt`, and the application's
+    callbacks, in this order.
     """
+    # Let Django build the entry, and then take it out to insert it elsewhere with other savepoint ids.
     connection.on_commit(callback)
-    hooks = connection.run_on_commit
-    _, *hook = hooks.pop()
-    place = len(hooks)  # `captureOnCommitCallbacks` needs the earlier ones to keep their places
+    entries = connection.run_on_commit
+    _, *callback_and_robust = entries.pop()
+    # In a test, append the entry, because Django's `captureOnCommitCallbacks` needs the earlier entries to keep their
+    # indexes.
+    index = len(entries)
     if not _is_in_test(connection):
-        place = bisect_left(hooks, True, key=lambda one: not isinstance(one[1], AfterCommit))
-        if place == len(hooks) or not isinstance(hooks[place][1], _HeldInterrupt):
-            hooks.insert(place, (set(), _HeldInterrupt(), False))
-        callback.held = hooks[place][1]
-    hooks.insert(place, (_EarlierSavepoints(connection), *hook))
+        # Find the first entry that is not the callback of a start.
+        index = bisect_left(entries, True, key=lambda entry: not isinstance(entry[1], AfterCommit))
+        if index == len(entries) or not isinstance(entries[index][1], _HeldInterrupt):
+            entries.insert(index, (set(), _HeldInterrupt(), False))
+        callback.held = entries[index][1]
+    entries.insert(index, (_EarlierSavepoints(connection), *callback_and_robust))
 
 
 class _HeldInterrupt:
-    """The callback after the starts of a transaction. It raises what a signal handler has raised during them."""
+    """The ``on_commit`` callback that follows those of the starts, and raises an interrupt that occurred during them.
+
+    Raising the interrupt earlier would make Django skip the remaining starts.
+    """
 
     error: BaseException | None = None
 
@@ -195,19 +252,22 @@ class _EarlierSavepoints:
         self._count: int = connection.savepoint_state
 
     def __contains__(self, savepoint: str) -> bool:
+        # Django names a savepoint "s<thread>_x<number>", and takes the number from the counter `savepoint_state`.
         number = savepoint.rpartition("_x")[2]
-        # The count is lower after `clean_savepoints()`, and the numbers then say nothing.
+        # `clean_savepoints()` resets the counter. If it is lower than it was, the numbers no longer show the order.
         is_earlier = number.isdigit() and int(number) <= self._count <= self._connection.savepoint_state
         return is_earlier or savepoint in self._of_blocks
 
 
 def _check_waiting(connection: Any, workflow: Any, keys: list[str], input_by_id: dict[str, bytes]) -> None:
-    """Reject a key that an earlier start of this transaction has with another input."""
+    """Raise `IdempotencyConflictError` if a deferred start of this transaction has the same key but another input."""
     for _, callback, _ in connection.run_on_commit:
         if isinstance(callback, AfterCommit) and not callback.input_by_id.keys().isdisjoint(input_by_id):
-            for (run_id, data), key in zip(input_by_id.items(), keys, strict=True):
-                first = callback.input_by_id.get(run_id, data)
-                if first != data and not workflow.parameters.is_same(first, digest_of_input(first), data):
+            for (run_id, new_input), key in zip(input_by_id.items(), keys, strict=True):
+                earlier_input = callback.input_by_id.get(run_id, new_input)
+                if earlier_input != new_input and not workflow.parameters.is_same(
+                    earlier_input, digest_of_input(earlier_input), new_input
+                ):
                     raise IdempotencyConflictError(run_id, workflow.name, key, "")
 
 
@@ -216,7 +276,11 @@ async def _new_key(engine: Any) -> str:
 
 
 async def _check(client: Client, starts: Starts, ids: list[str] | None) -> bool:
-    """Raise now what the start would raise after the commit. Return whether runs with all these ids exist."""
+    """Validate a deferred start now, raising what it would otherwise raise only after the commit.
+
+    Returns whether runs with all of `ids` exist already. `ids` is None if the key is random, and the result is then
+    False.
+    """
     engine: Any = engine_of(client)
     inputs = [run._data for run in starts.runs]
     await engine.check_start(starts.runs[0].workflow, inputs, starts.options, is_many=starts.is_many)
@@ -229,7 +293,16 @@ async def _check(client: Client, starts: Starts, ids: list[str] | None) -> bool:
 
 
 class _Waiting:
-    """Starts that wait for the commits of some databases. After a rollback, Django forgets them."""
+    """The runs of one deferred start, which wait until one or more databases have committed.
+
+    Only the `AfterCommit` callbacks refer to this object, so after a rollback Django drops it with them.
+
+    Args:
+        starts: the runs to store, with an idempotency key.
+        handles: the handles that the caller already has, which are updated once the runs are stored.
+        aliases: the databases that have yet to commit.
+        input_by_id: the encoded input of each run, for `_check_waiting`.
+    """
 
     def __init__(self, starts: Starts, handles: Handles, aliases: set[str], input_by_id: dict[str, bytes]) -> None:
         self.input_by_id = input_by_id
@@ -237,9 +310,11 @@ class _Waiting:
         self._handles = handles
         self._aliases = aliases
         self._is_settled = False
-        self._variables = copy_context()  # they say who starts the runs
+        # The caller's context variables say who starts the runs, so keep them for the commit.
+        self._variables = copy_context()
 
     def on_commit(self, alias: str) -> None:
+        """Record the commit of a database, and store the runs if it was the last. Only an interrupt is raised."""
         self._aliases.discard(alias)
         if self._aliases or self._is_settled:
             return
@@ -250,12 +325,13 @@ class _Waiting:
                 raise
             self.fail(error)
         else:
-            for handle, found in zip(self._handles, stored, strict=True):
-                handle._id, handle._is_committed = found.id, True  # ``when_full="join"`` may have found another run
+            for handle, stored_handle in zip(self._handles, stored, strict=True):
+                # The id can change, because ``when_full="join"`` may have selected an existing run.
+                handle._id, handle._is_committed = stored_handle.id, True
             self._is_settled = True
 
     def fail(self, error: Exception) -> None:
-        """Log that the runs are not stored, and let their handles raise the error."""
+        """Log that the runs were not stored, and make their handles raise the error."""
         self._is_settled = True
         name, ids = self._starts.runs[0].workflow.name, ", ".join(handle.id for handle in self._handles[:5])
         _log.error("the transaction is committed, but run %s of workflow %r was not started", ids, name, exc_info=error)
@@ -264,12 +340,16 @@ class _Waiting:
 
 
 class AfterCommit:
-    """The callback that Django gets. A second call has no effect.
+    """The ``on_commit`` callback of a deferred start, for one database. A second call has no effect.
 
-    It raises nothing, or Django would skip the later callbacks, and with them the other starts of the transaction.
+    It raises nothing, because Django would then skip the later callbacks, including the other starts of the
+    transaction.
 
     Attributes:
-        held: takes the exception of a signal handler. None in a test's transaction, where that is raised at once.
+        waiting: the runs to store.
+        input_by_id: the encoded input of each run, by run id.
+        held: the later callback that raises an interrupt in place of this one. It is None in a test's transaction,
+            where the interrupt is raised at once.
     """
 
     def __init__(self, waiting: _Waiting, alias: str) -> None:
@@ -284,11 +364,13 @@ class AfterCommit:
             self.waiting.on_commit(self._alias)
         except BaseException as interrupt:
             try:
-                self.waiting.on_commit(self._alias)  # the rows are committed, and the keys prevent second runs
+                # The application's rows are committed, so try again despite the interrupt. The idempotency keys prevent
+                # duplicate runs.
+                self.waiting.on_commit(self._alias)
             except Exception as error:  # noqa: BLE001 - it is logged, and the handles raise it
                 self.waiting.fail(error)
                 if type(error) is type(interrupt):
-                    return  # the start itself fails that way
+                    return  # The same error occurred twice, so it came from the start itself and was not an interrupt.
             if self.held is None:
                 raise
             self.held.error = interrupt

@@ -1,1 +1,1 @@
-"""What `manage.py` finds in the app."""
+"""The package in which Django looks for the app's management commands."""

@@ -1,4 +1,8 @@
-"""`manage.py osp`: the command `osp`, with the settings and workflows of the project."""
+"""Implements ``manage.py osp``, which runs the command `osp` with the project's settings and workflows.
+
+Django enters the command in two ways. A command line calls `Command.run_from_argv`, which is overridden to bypass
+Django's argument parser. ``call_command("osp", ...)`` calls `Command.handle`.
+"""
 
 from __future__ import annotations
 
@@ -24,37 +28,51 @@ from osprotocol.django.settings import CHECK_TAG, _replaced
 from osprotocol.errors import InvalidOptionError
 
 _WORKERS = ("worker", "serve")
+"""The commands of `osp` that start a worker."""
 
 
 class Command(BaseCommand):
     """Passes its arguments on unparsed, so that help, errors and exit codes are those of `osp`."""
 
     help = "Start, watch and control durable workflow runs."
+    # `run_from_argv` runs the checks itself, because they depend on the command.
     requires_system_checks = ()
 
     def run_from_argv(self, argv: list[str]) -> None:
         """Execute a command line of `manage.py`, and exit with its code."""
         parser = argparse.ArgumentParser(prog="manage.py osp", add_help=False, allow_abbrev=False)
-        parser.add_argument("--settings")  # `manage.py` has applied these two
+        # `manage.py` has already applied these two options. They are parsed only to remove them.
+        parser.add_argument("--settings")
         parser.add_argument("--pythonpath")
         parser.add_argument("--skip-checks", action="store_true")
         options, arguments = parser.parse_known_args(argv[2:])
-        is_command_line_of_process = argv[1:] == sys.argv[1:]  # else a program has called us, and cannot be repeated
+        # If the arguments are not those of the process, another program has called this method, and must not be
+        # restarted.
+        is_command_line_of_process = argv[1:] == sys.argv[1:]
+        # `ALREADY_APPLIED` is set in the restarted process, so it restarts only once.
         if is_command_line_of_process and ALREADY_APPLIED not in os.environ and (paths := env_files_of(arguments)):
             self._restart_with(paths)
-        # Other commands must be quick, and work while the project has a problem.
-        checks_all = command_in(arguments) in _WORKERS and not options.skip_checks
+        # Only workers run all of the project's checks. Other commands must be quick, and work while the project has a
+        # problem.
+        runs_all_checks = command_in(arguments) in _WORKERS and not options.skip_checks
         try:
-            self.check(tags=None if checks_all else [CHECK_TAG], fail_level=checks.ERROR)
+            self.check(tags=None if runs_all_checks else [CHECK_TAG], fail_level=checks.ERROR)
         except CommandError as error:
+            # The second argument turns off Django's error style, since the checks have styled their own text.
             self.stderr.write(str(error), lambda text: text)
             raise SystemExit(ExitCode.USAGE) from None
-        connections.close_all()  # checks and imports may have connected
+        connections.close_all()  # The checks and imports may have opened database connections.
+        # This runs `osp` as the main program of the process, and exits.
         own_process(arguments)
 
     def _restart_with(self, env_files: list[str]) -> NoReturn:
-        """Repeat the command line with the variables of some files, since Django has read its settings without them."""
-        for name, original in _replaced.items():  # what the settings have put there is not the real environment
+        """Replace this process with the same command line, with the variables of `env_files` added to its environment.
+
+        A restart is needed because Django has already read its settings without those variables.
+        """
+        # First restore the variables that `django/settings.py` has overwritten, since those values are not from the
+        # real environment.
+        for name, original in _replaced.items():
             os.environ.pop(name, None)
             if original is not None:
                 os.environ[name] = original
