@@ -1,4 +1,9 @@
-"""The audit export: joins the votes in the audit log with the requests that they were for."""
+"""The audit export: one `Decision` for each request in a period, with who voted and on what.
+
+The question and payloads come from the request's row, and the votes from the audit log. Audit records outlive their
+run, so a deleted request is still exported, with its votes only. Secrets are redacted. `Decision` here is the model in
+`protocol/audit.py`, and not the result of `decide`.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +35,12 @@ _VOTE_ACTIONS: Final = ("request.vote", "request.respond")
 
 
 class _RequestRef(NamedTuple):
-    """A request of the period; `workflow` is None if it was deleted."""
+    """A request to export.
+
+    Attributes:
+        at: when the request was closed; for an open or deleted request, the instant of its last vote.
+        workflow: None if the request was deleted.
+    """
 
     at: int
     request_id: str
@@ -40,20 +50,21 @@ class _RequestRef(NamedTuple):
 def read_decisions(
     database: Database, since: datetime | None, until: datetime | None, workflows: Container[str] | None = None
 ) -> AsyncIterator[Decision]:
-    """Iterate over the requests that were closed from `since` on and before `until`, oldest first.
+    """Iterate over the requests that were closed at or after `since` and before `until`, oldest first.
 
-    A request that is open or deleted counts at its last vote, so each one belongs to exactly one period.
+    A request that is open or deleted counts at its last vote, so each request belongs to exactly one period.
 
     Args:
-        database: where they are stored.
-        since: None means the beginning.
-        until: None means now.
+        database: the database to export from.
+        since: the start of the period; None for no lower bound.
+        until: the end of the period; None for no upper bound.
         workflows: only requests of these workflows, which excludes deleted requests; None means all.
 
     Raises:
-        InvalidOptionError: the period is empty. It is raised by the call, not by the iteration.
+        InvalidOptionError: the period is empty. The call raises it, not the iteration.
     """
     since_at = 0 if since is None else from_datetime(since)
+    # `ALL_ROWS` is a very large integer, which serves as "no bound" in this module.
     until_at = ALL_ROWS if until is None else from_datetime(until)
     if since is not None and since_at >= until_at:
         raise InvalidOptionError("since", "must be before until")
@@ -61,42 +72,50 @@ def read_decisions(
     def find(reader: Reader) -> list[_RequestRef]:
         bounds = since_at, until_at
         rows = [*reader.rows_for_display("closed_between", bounds), *reader.rows_for_display("voted_between", bounds)]
-        found = (one for one in map(_RequestRef._make, rows) if workflows is None or one.workflow in workflows)
-        # A request may close between the two queries.
-        unique = {(one.request_id, one.workflow): one for one in found}
-        return sorted(unique.values(), key=lambda one: (one.at, one.request_id))
+        refs = (ref for ref in map(_RequestRef._make, rows) if workflows is None or ref.workflow in workflows)
+        # A request may close between the two queries, and then be in both results.
+        unique = {(ref.request_id, ref.workflow): ref for ref in refs}
+        return sorted(unique.values(), key=lambda ref: (ref.at, ref.request_id))
 
     async def each() -> AsyncIterator[Decision]:
-        found = await database.read(find)
-        for start in range(0, len(found), _BATCH_SIZE):
-            for decision in await database.read(partial(_read_all, found[start : start + _BATCH_SIZE])):
+        refs = await database.read(find)
+        for start in range(0, len(refs), _BATCH_SIZE):
+            for decision in await database.read(partial(_read_all, refs[start : start + _BATCH_SIZE])):
                 yield decision
 
     return each()
 
 
-def _read_all(found: Sequence[_RequestRef], reader: Reader) -> list[Decision]:
-    return reader.read_all(partial(_read, reader), found)
+def _read_all(refs: Sequence[_RequestRef], reader: Reader) -> list[Decision]:
+    return reader.read_all(partial(_read, reader), refs)
 
 
-def _read(reader: Reader, found: _RequestRef) -> Decision:
-    at, run_id = to_datetime(found.at), found.request_id.rpartition("-")[0]
-    rows = reader.rows_for_display("audit_of_run", (ALL_ROWS, run_id, None, found.request_id, ALL_ROWS))
+def _read(reader: Reader, ref: _RequestRef) -> Decision:
+    """Return the exported form of one request, with its votes from the audit log."""
+    # A request's id is "<run id>-<number>".
+    at, run_id = to_datetime(ref.at), ref.request_id.rpartition("-")[0]
+    # The arguments are: below this number, of this run, by anyone, about this request, and the limit. The newest record
+    # comes first.
+    rows = reader.rows_for_display("audit_of_run", (ALL_ROWS, run_id, None, ref.request_id, ALL_ROWS))
     records = [entry for entry in map(entry_of_row, reversed(rows)) if entry.action in _VOTE_ACTIONS]
-    requests = reader.rows_for_display("request_by_id", (found.request_id,))
+    requests = reader.rows_for_display("request_by_id", (ref.request_id,))
     run = reader.find(run_id) if requests else None
-    if run is None or found.workflow is None:
-        return _decision_of_deleted(at, found.request_id, run_id, [record for record in records if record.at <= at])
+    if run is None or ref.workflow is None:
+        return _decision_of_deleted(at, ref.request_id, run_id, [record for record in records if record.at <= at])
     request = wire_request(RequestState._make(requests[0]), run.id, run.workflow)
+    # The row has only a preview of a large value. Load the value itself, unless it is too large to include.
     if whole_bytes(request):
         request = with_whole_value(reader, request)
-    # An idempotency key gives a new run the ids of a deleted one.
+    # A new run with the idempotency key of a deleted run gets the same ids, so leave out the records of the earlier
+    # run.
     return _decision_of(at, request, [record for record in records if record.at >= to_datetime(run.created_at)])
 
 
 def _decision_of_deleted(at: datetime, request_id: str, run_id: str, records: Sequence[AuditEntry]) -> Decision:
-    last = records[-1].detail if records else {}
-    status = None if last.get("outcome") == "open" else last.get("outcome")
+    """Return what the vote records alone say about a deleted request. `records` are oldest first."""
+    last_detail = records[-1].detail if records else {}
+    # If the last vote left the request open, the votes do not say how it ended.
+    status = None if last_detail.get("outcome") == "open" else last_detail.get("outcome")
     return Decision(
         at=at,
         request_id=request_id,
@@ -104,14 +123,16 @@ def _decision_of_deleted(at: datetime, request_id: str, run_id: str, records: Se
         deleted=True,
         status=status,
         approved={"approved": True, "rejected": False}.get(status or ""),
-        digest=last.get("digest"),
-        votes=tuple(_vote(record, last.get("revision")) for record in records),
+        digest=last_detail.get("digest"),
+        votes=tuple(_vote(record, last_detail.get("revision")) for record in records),
     )
 
 
 def _decision_of(at: datetime, request: Request, records: Sequence[AuditEntry]) -> Decision:
+    """Return the redacted export of a request that still exists. `records` are its vote records, oldest first."""
+    # `request.original` is the payload as it was asked, and is set only if someone has edited it.
     original = request.payload if request.original is None else request.original
-    shown_original, shown_payload, shown_answer = (
+    redacted_original, redacted_payload, redacted_answer = (
         redact(value, fully=True, schema=request._redaction_schema)
         for value in (original, request.payload, request.answer)
     )
@@ -119,11 +140,12 @@ def _decision_of(at: datetime, request: Request, records: Sequence[AuditEntry]) 
     votes = [_vote(record, request.revision) for record in records] or list(
         map(_vote_without_record, request.responses)
     )
+    # The workflow's code never read the answer, so no vote had an effect.
     if parse_notice(request.message).is_unused:
         votes = [vote.model_copy(update={"counted": False}) for vote in votes]
     digest = request.digest
-    if (question, shown_original, shown_payload) != (request.prompt, original, request.payload):
-        # A digest would confirm a guess of the redacted secret.
+    if (question, redacted_original, redacted_payload) != (request.prompt, original, request.payload):
+        # Something was redacted. Mask the digests too, because they would confirm a guess of the secret.
         digest, votes = MASK, [vote.model_copy(update={"digest": MASK}) for vote in votes]
     is_decided = request.kind == "approval" and request.status != "open"
     is_approved = request.status == "approved" or (request.status == "expired" and request.auto_approve_on_timeout)
@@ -139,15 +161,16 @@ def _decision_of(at: datetime, request: Request, records: Sequence[AuditEntry]) 
         approvers=request.approvers,
         status=request.status,
         approved=is_approved if is_decided else None,
-        payload_asked=shown_original,
-        payload_decided=shown_payload if is_decided else None,
-        answer=shown_answer,
+        payload_asked=redacted_original,
+        payload_decided=redacted_payload if is_decided else None,
+        answer=redacted_answer,
         digest=digest,
         votes=tuple(votes),
     )
 
 
 def _vote(record: AuditEntry, last_revision: int | None) -> DecisionVote:
+    """Return the vote in an audit record. An edit discards earlier votes, so only those on `last_revision` count."""
     detail = redact(record.detail, fully=True)
     return DecisionVote(
         by=record.by,

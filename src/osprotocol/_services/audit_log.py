@@ -1,4 +1,9 @@
-"""`AuditLog`: appends to, lists, verifies and exports the hash-chained audit log."""
+"""`AuditLog`: appends to, lists, verifies and exports the log of who did what.
+
+Records are numbered, and each has a hash that covers the previous record's hash (`_store/audit.py`), so a changed or
+removed record breaks the chain. The *head* is the number and hash of the newest record. The head of an empty log is
+``(0, "")``.
+"""
 
 from __future__ import annotations
 
@@ -23,6 +28,7 @@ from osprotocol.protocol.audit import Decision
 from osprotocol.protocol.http import AuditEntry
 
 _MAX_NUMBER = (1 << 63) - 1
+"""A bound above every record's number: the largest integer that the databases store."""
 
 
 class AuditLog:
@@ -33,7 +39,13 @@ class AuditLog:
         self._verify_lock = asyncio.Lock()
 
     async def record(self, action: str, by: str, via: str, detail: object = None) -> None:
-        """Append a record of something that changed no other data, such as a sign-in or a failed one.
+        """Append a record of something that changed no other data, such as a sign-in or a failed sign-in.
+
+        Args:
+            action: the name of what happened.
+            by: the person who acted. The name may be untrusted input.
+            via: how the person reached the server.
+            detail: further facts, which are stored as JSON.
 
         Survives a crash: the record.
         """
@@ -50,12 +62,17 @@ class AuditLog:
         before: int | None = None,
         limit: int = limits.PAGE_SIZE_DEFAULT,
     ) -> list[AuditEntry]:
-        """Return the records with a number below `before`, newest first, filtered by person, run or request.
+        """Return a page of records, newest first. A filter that is None does not apply.
 
-        A user's name matches in any spelling, and the id of an existing run or request may be shortened. With
-        `workflows`, only records about the existing runs of these workflows are returned.
+        Args:
+            by: only this person's records. A user's name matches in any case and Unicode form.
+            run: only records about the run with this id, which may be shortened if the run still exists.
+            request: only records about the request with this id, which may be shortened like a run's.
+            workflows: only records about the existing runs of these workflows.
+            before: only records with a lower number, for paging.
+            limit: the most records to return.
         """
-        start = _MAX_NUMBER if before is None else before
+        before_number = _MAX_NUMBER if before is None else before
         user = None if by is None else await self._users.find(by)
         by = by if user is None else user.name
 
@@ -63,17 +80,19 @@ class AuditLog:
             run_id = None if run is None else _full_id(reader, run)
             request_id = request
             if request is not None:
+                # A request's id is "<run id>-<number>".
                 request_run, _, number = request.rpartition("-")
                 request_run = _full_id(reader, request_run)
                 request_id, run_id = f"{request_run}-{number}", run_id or request_run
             if run_id is None and workflows is None:
-                return reader.rows_for_display("audit_page", (start, by, limit))
+                return reader.rows_for_display("audit_page", (before_number, by, limit))
             if run_id is None:
-                return _rows_of_workflows(reader, workflows or (), start, by, limit)
+                return _rows_of_workflows(reader, workflows or (), before_number, by, limit)
             if workflows is not None and ((state := reader.find(run_id)) is None or state.workflow not in workflows):
                 return []
-            return reader.rows_for_display("audit_of_run", (start, run_id, by, request_id, limit))
+            return reader.rows_for_display("audit_of_run", (before_number, run_id, by, request_id, limit))
 
+        # The filter by workflow may have to skip many records, so it is not a small read.
         rows = await (self._database.read_small(read) if workflows is None else self._database.read(read))
         return [entry_of_row(row) for row in rows]
 
@@ -88,7 +107,7 @@ class AuditLog:
         Args:
             head: an earlier result of `head`. Without it, a log that was truncated or rebuilt from the start passes.
         """
-        async with self._verify_lock:  # it is slow: concurrent calls must occupy only one reader thread
+        async with self._verify_lock:  # Verifying is slow, so concurrent calls must occupy only one reader thread.
             return await self._database.read(lambda reader: first_altered_record(reader, head))
 
     def export_decisions(
@@ -99,17 +118,18 @@ class AuditLog:
 
 
 def first_altered_record(reader: Reader, head: tuple[int, str] | None) -> int | None:
-    """Return the number of the first record that breaks the hash chain or differs from `head`."""
-    broken = first_tampered_record(reader.iter_rows)
-    if broken is None and head is not None and head != (0, ""):
+    """Return the number of the first record that breaks the hash chain or differs from `head`; None if none does."""
+    altered_number = first_tampered_record(reader.iter_rows)
+    if altered_number is None and head is not None and head != (0, ""):
         number, expected_hash = head
-        broken = None if reader.rows("audit_hash", (number,)) == [(expected_hash,)] else number
-    return broken
+        altered_number = None if reader.rows("audit_hash", (number,)) == [(expected_hash,)] else number
+    return altered_number
 
 
 def _rows_of_workflows(
     reader: Reader, workflows: Collection[str], before: int, by: str | None, limit: int
 ) -> list[tuple[Any, ...]]:
+    """Return a page of the records about existing runs of `workflows`, newest first."""
     in_workflows = one_of("(SELECT workflow FROM runs WHERE id = a.run)", workflows)
     sql = (
         f"SELECT {AUDIT_COLUMNS} FROM audit a "  # noqa: S608 - fixed
@@ -119,6 +139,7 @@ def _rows_of_workflows(
 
 
 def _full_id(reader: Reader, run: str) -> str:
+    """Return the full id of the run with a possibly shortened id; the argument itself if there is no such run."""
     with suppress(RunNotFoundError):  # the log also has records of deleted runs
         return find_run(reader, run).id
     return run

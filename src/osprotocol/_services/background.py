@@ -1,4 +1,8 @@
-"""`BackgroundService`: the loop behind webhooks, notifications and Slack's message sync, and their retry backoff."""
+"""`BackgroundService`: the loop behind a server's background jobs, and what their senders share for retries.
+
+Webhooks, notifications, Slack's message sync and pruning each subclass it and implement `work`. The loop does not poll:
+it sleeps until a commit happens or until the instant that `work` returned.
+"""
 
 from __future__ import annotations
 
@@ -17,20 +21,24 @@ from osprotocol.errors import EngineClosedError
 T = TypeVar("T")
 
 _RETRY_US: Final = 5 * US_PER_S
+"""The longest wait before `work` is called again after it has raised."""
 _PAUSE_PER_SCAN: Final = 20
 """A service pauses this many times as long as its last scan took, which bounds its load however much it scans."""
 _BACKOFF_S: Final = (5, 60, 300, 1_800, 3_600)
+"""The waits after the first, second and further failed tries. The last value repeats."""
 _JITTER: Final = 0.1
+"""The largest share by which a wait is randomly lengthened."""
 
 
 class BackgroundService(ABC):
-    """Calls `work` after commits of any process, and when something is due. Run it with ``async with``.
+    """A loop that calls `work` after the commits of any process, and when something is due.
 
-    An error is logged and `work` is called again within 5 seconds. The loop ends when the engine closes.
+    Run it with ``async with``, or with `start` and `stop`. If `work` raises, the error is logged and `work` is called
+    again within 5 seconds. The loop ends when the engine closes.
 
     Args:
-        database: whose commits wake it.
-        name: for the log.
+        database: the database whose commits wake the loop.
+        name: the service's name in the log.
         min_pause_s: the shortest pause between two calls, so that one call handles several commits.
     """
 
@@ -44,7 +52,7 @@ class BackgroundService(ABC):
 
     @abstractmethod
     async def work(self) -> int | None:
-        """Do what is due. Return the instant at which more is due without a further commit, or None."""
+        """Do what is due, and return the instant of the next call; None to wait for the next commit."""
 
     def start(self) -> None:
         """Start the loop."""
@@ -70,10 +78,12 @@ class BackgroundService(ABC):
         return result
 
     async def _loop(self) -> None:
+        """Call `work`, wait for a commit or the due instant, pause, and repeat."""
         clock, wakeup = self._database.clock, asyncio.Event()
         unsubscribe = self._database.subscribe(wakeup)
         try:
             while True:
+                # Clear before the work, so that a commit during the work causes another call.
                 wakeup.clear()
                 try:
                     due_at = await self.work()
@@ -97,9 +107,9 @@ class SendResult(NamedTuple):
     """The result of one try to send something to another system.
 
     Attributes:
-        problem: why it failed; None if it succeeded.
-        is_gone: the recipient accepts nothing any more.
-        wait_us: how long the recipient asked to wait before the next try.
+        problem: why the try failed; None if it succeeded.
+        is_gone: the recipient will never accept anything again, so further tries are useless.
+        wait_us: how long the recipient asked to wait before the next try; 0 if it did not ask.
     """
 
     problem: str | None = None

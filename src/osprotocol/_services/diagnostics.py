@@ -1,4 +1,8 @@
-"""`Diagnostics`: reads across all runs for a server's metrics and overview page."""
+"""`Diagnostics`: statistics across all runs, for a server's metrics and overview page.
+
+Each method runs a function of the engine on a reader thread. Most of those functions, with the details of their
+results, are in `_engine/views/`.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +29,7 @@ from osprotocol.protocol.statistics import WorkflowStatistics
 
 
 class Diagnostics:
-    """Unfiltered figures: the caller removes the workflows that a user may not see."""
+    """Statistics that ignore permissions. The caller must remove the workflows that a user may not see."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
@@ -35,11 +39,11 @@ class Diagnostics:
         return await self._database.read(lambda reader: read_decision_times(reader, self._database.clock.now()))
 
     async def skipping_since(self) -> dict[str, int]:
-        """Return since when schedules have been skipping their runs."""
+        """Return, by name, the first skipped tick of each schedule whose latest ticks were all skipped."""
         return await self._database.read(read_skipping_since)
 
     async def duration_buckets(self) -> dict[tuple[str, str, int], BucketTotal]:
-        """Return the counters of the duration histogram."""
+        """Return the counters of the histogram of run durations, by workflow, status and bucket number."""
         return await self._database.read(read_buckets)
 
     async def statistics_of(self, workflow: str) -> WorkflowStatistics | None:
@@ -47,7 +51,7 @@ class Diagnostics:
         return await self._database.read(lambda reader: read_workflow_statistics(reader, workflow))
 
     async def figures_beside(self, histogram: Histogram, workflows: Collection[str] | None) -> DashboardFigures:
-        """Return the figures that go with the histogram of some workflows, or of all."""
+        """Return the numbers to show beside a histogram, such as the median duration. None means all workflows."""
         return await self._database.read(lambda reader: figures_beside(reader, histogram, workflows))
 
     async def median_durations(self, histogram_by_workflow: Mapping[str, Histogram]) -> dict[str, Median | None]:
@@ -60,11 +64,11 @@ class Diagnostics:
         return dict(zip(names, await self._database.read(read), strict=True))
 
     async def answers_since(self, since: datetime) -> AnswerTimes:
-        """Return the requests that people have answered since an instant."""
+        """Return how long the requests that were answered since an instant had waited."""
         return await self._database.read(lambda reader: answers_since(reader, from_datetime(since)))
 
     async def history(self, workflow: str) -> DurationHistory:
-        """Return the last two days of a workflow."""
+        """Return the durations of a workflow's runs and steps in the last 48 hours."""
         return await self._database.read(lambda reader: read_history(reader, workflow, self._database.clock.now()))
 
     async def deadlocks(self) -> list[tuple[SlotHolder, ...]]:

@@ -1,7 +1,12 @@
-"""`JournalCursor`: how webhooks and notifications read the journal of all runs, in the order of its event ids.
+"""`JournalCursor`: how webhooks and notifications read the events of all runs, in the order of their ids.
 
-A consumer stores its cursor in the transaction that stores the items it derived from the events, and only if no other
-process has moved the cursor meanwhile. A reader returns an event only once no event with a lower id can still commit.
+A *consumer* (a webhook, or the notifications of run results) turns some events into *items* for its outbox. Its
+*cursor* is the id of the last event that it has handled, and is stored in the database.
+
+The consumer calls `JournalCursor.read`, and then stores the batch's items and its new cursor in one transaction, but
+only if no other process has moved the cursor meanwhile. So each event yields its items once, however many servers read
+it. No event is missed, because the query ``heads_since`` holds an event back while one with a lower id can still
+commit, which is possible on PostgreSQL.
 """
 
 from __future__ import annotations
@@ -21,12 +26,12 @@ _MAX_UNSTORED_EVENTS: Final = 20 * _PAGE_EVENTS
 
 
 class EventHeader(NamedTuple):
-    """An event without its data.
+    """An event without its data, which is cheap to read.
 
     Attributes:
-        id: its position in the journal of all runs.
-        run: the key of its run.
-        number: its position in that run.
+        id: the event's place among the events of all runs.
+        run: the key of the event's run.
+        number: the event's place in that run's journal, from 1.
     """
 
     id: int
@@ -45,14 +50,19 @@ class Batch(NamedTuple, Generic[T]):
 
 
 class JournalCursor:
-    """One consumer's position in this process. It may be ahead of the stored cursor, by events that had no items.
+    """How far this process has read the journal for one consumer.
+
+    That may be ahead of the stored cursor, by events that yielded no items. Remembering those in memory saves a commit
+    for each of them.
 
     Attributes:
-        has_more: the last `read` stopped before the end of the journal, or may have.
+        has_more: the last `read` may have stopped before the end of the journal, so the caller should read again.
     """
 
     def __init__(self) -> None:
         self.has_more = False
+        # The id of the last event read. It counts only while the stored cursor, the event types and the database server
+        # are those in `_valid_for`. After a failover to another server, event ids may be reused.
         self._position = 0
         self._valid_for: tuple[int, Container[str], str] | None = None
 
@@ -65,36 +75,38 @@ class JournalCursor:
         *,
         max_items: int | None = None,
     ) -> Batch[T] | None:
-        """Read the next page of events. Return the batch that the caller must store; None if there is none.
+        """Read the next page of events, and return the batch that the caller must store; None if there is none.
 
         Args:
-            reader: the database.
-            cursor: the stored cursor. When it, `types` or the server has changed, reading restarts there.
+            reader: reads the database.
+            cursor: the stored cursor. If it, `types` or the database server has changed, reading restarts from it.
             types: the event types that the consumer handles.
             items_of: returns the items for an event of these types.
-            max_items: stop once there are this many.
+            max_items: stop once the batch has this many items.
         """
-        position = self._position if self._valid_for == (cursor, types, reader.server) else cursor
-        headers, items = _read_page(reader, position), list[T]()
+        last_read_id = self._position if self._valid_for == (cursor, types, reader.server) else cursor
+        headers, items = _read_page(reader, last_read_id), list[T]()
         self.has_more = len(headers) == _PAGE_EVENTS
         for header in headers:
-            position = header.id
+            last_read_id = header.id
             if header.type in types:
                 items += items_of(header)
                 if max_items is not None and len(items) >= max_items:
                     self.has_more = True
                     break
-        if items or position - cursor >= _MAX_UNSTORED_EVENTS:
+        if items or last_read_id - cursor >= _MAX_UNSTORED_EVENTS:
             reader.require_durable()
-            return Batch(cursor, position, items)
-        self._valid_for, self._position = (cursor, types, reader.server), position
+            # `_position` stays behind, so that these events are read again if the batch is never stored.
+            return Batch(cursor, last_read_id, items)
+        self._valid_for, self._position = (cursor, types, reader.server), last_read_id
         return None
 
 
 def peek(reader: Reader, cursor: int, types: Container[str], query: str = "heads_since") -> tuple[int, int | None]:
-    """Return how far a cursor can move without passing an event of some types, and the instant of that event.
+    """Return how far a cursor can move without passing an event of `types`, and the instant of that event.
 
-    The instant is None if there is no such event among the next `_MAX_UNSTORED_EVENTS`.
+    The instant is None if there is no such event among the next `_MAX_UNSTORED_EVENTS`. `query` names the query that
+    reads a page of headers.
     """
     for _ in range(0, _MAX_UNSTORED_EVENTS, _PAGE_EVENTS):
         headers = _read_page(reader, cursor, query)
@@ -108,12 +120,16 @@ def peek(reader: Reader, cursor: int, types: Container[str], query: str = "heads
 
 
 def oldest_unread_at(reader: Reader, cursor: int, types: Container[str]) -> int | None:
-    """Return the instant of the next event of some types, even if an open transaction holds it back."""
+    """Return the instant of the next event of `types` after a cursor; None if `peek` finds none.
+
+    An event counts even if consumers cannot read it yet, because an open transaction holds it back.
+    """
     return peek(reader, cursor, types, "visible_heads_since")[1]
 
 
 def read_event(reader: Reader, header: EventHeader) -> Event | None:
-    """Return the whole event, without verifying its checksum; None if it was deleted."""
+    """Return the whole event for a header, without verifying its checksum; None if the event was deleted."""
+    # Read at most one event of the run: the first with a number above `header.number - 1`.
     for event_id, _run, *columns, _checksum in reader.rows_for_display(
         "events_of_run", (header.run, header.number - 1, 1)
     ):
@@ -123,7 +139,10 @@ def read_event(reader: Reader, header: EventHeader) -> Event | None:
 
 
 def end_of_journal(transaction: Transaction) -> int:
-    """Return the cursor of a new consumer. Events up to it began earlier, even if they are committed later."""
+    """Return the cursor at which a new consumer starts, which is the highest event id given out so far.
+
+    An event with a lower id may still commit later. The consumer skips it, because its write began earlier.
+    """
     [(event_id,)] = transaction.rows("last_event")
     return int(event_id)
 

@@ -1,4 +1,9 @@
-"""`Books`: the old form of `Services`, which programs of earlier releases pass to `serving` and `create_app`."""
+"""Old releases only: `Books`, the form of `Services` that older programs pass to `serving` and `create_app`.
+
+`Books` had every method on one object, such as ``books.add_user``. `Services` groups them by attribute, such as
+``services.users.add``, and this module calls each such attribute a *part*. `_compat/moved.py` redirects imports of
+``_engine.books`` here.
+"""
 
 from __future__ import annotations
 
@@ -46,7 +51,7 @@ METHODS_BY_PART: Final = {
     },
     "devices": {"devices": "of_user", "add_device": "add", "remove_device": "remove"},
 }  # fmt: skip
-"""For each part of `Services`: the old name of each method, and its name on the part."""
+"""For each part of `Services`, a mapping from the old name of each method to its name on the part."""
 
 
 class _CallablePart:

@@ -1,4 +1,8 @@
-"""`Services`: everything that a server keeps in the database besides runs."""
+"""`Services`: everything that a server keeps in the database besides runs.
+
+Routes, console pages and terminal commands reach users, tokens, webhooks and the like through this one object. Checking
+the caller's permissions is their job. The background jobs are not part of it; `server/serve.py` starts those.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +35,8 @@ class Services:
     """
 
     def __init__(self, database: Database) -> None:
-        secret_ids = Ids()  # not `database.ids`, which tests seed: secrets must never be reproducible
+        # Tests seed `database.ids`, so secrets get their own source: they must never be reproducible.
+        secret_ids = Ids()
         self.database = database
         self.clock = database.clock
         self.users = Users(database, secret_ids)

@@ -1,4 +1,8 @@
-"""`Settings`: named values that all servers of a database share."""
+"""`Settings`: named strings that all servers of a database share.
+
+The table is a general key-value store for small state that has no table of its own, such as the list of channels or a
+journal cursor. Each module defines the names of its own settings.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,7 @@ class Settings:
         self._database = database
 
     async def get(self, name: str) -> str | None:
-        """Return the value of a setting, or None."""
+        """Return the value of a setting; None if it is not set."""
         return await self._database.read_small(lambda reader: read_setting(reader.query, name), needs=())
 
     async def set(self, name: str, value: str, *, only_new: bool = False) -> str:
@@ -29,5 +33,5 @@ class Settings:
 
 
 def read_setting(fetch: Query, name: str) -> str | None:
-    """Return the value of a setting, or None."""
+    """Return the value of a setting inside a read or a transaction; None if it is not set."""
     return next((value for (value,) in fetch("find_setting", name)), None)

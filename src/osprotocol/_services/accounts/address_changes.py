@@ -1,4 +1,15 @@
-"""A user's account gets another address. The old one is kept, because runs and requests still have it."""
+"""Changes the address of a user's single sign-on account, and remembers the old address.
+
+Runs and requests name people by address, and are not rewritten when it changes. So two settings, both defined in
+`_store/directory.py`, keep the history:
+
+- A user's *other addresses* are all that the account has had or claimed. A rule that bars one of them from answering,
+  such as ``four_eyes``, bars the user too. They grant nothing.
+- A *former address* maps to the user who may still answer the requests that name it, or to "" for nobody.
+
+`sso.py` calls `follow_provider` at each sign-in, and `users.py` calls `retire_address` when an admin changes an
+account.
+"""
 
 from __future__ import annotations
 
@@ -17,44 +28,62 @@ _log = logging.getLogger("osprotocol.server")
 def follow_provider(
     transaction: Transaction, key: int, user: UserInfo, address: str, *, is_verified: bool
 ) -> dict[str, object]:
-    """Take over the address that a sign-in reports, and return the details for the audit log.
+    """Adopt the address that the identity provider reports at a sign-in, and return the details for the audit log.
 
-    An address that is unverified or another user's gives no rights and gets no mail. It only excludes the user.
+    An address that is unverified or another user's is not adopted. It gives no rights and gets no mail, and is only
+    added to the user's other addresses. `key` is the user's row key. The result is empty if nothing changed.
     """
-    new = identity(address)
-    if new == user.account or not new or not name_key(new).isprintable():
+    new_address = identity(address)
+    if new_address == user.account or not new_address or not name_key(new_address).isprintable():
         return {}
-    owners = {owner for query in ("user_with_address", "find_user") for owner, *_ in transaction.rows(query, new)}
-    if owners - {key} or not is_verified:
-        why = "is another user's" if is_verified else "is not verified"
-        _log.warning("user %s keeps the address %s, because %r %s", user.name, user.account, new, why)
-        return {"accountClaimed": new} if _remember(transaction, user, new) else {}
-    retire_address(transaction, user, new, keeps_rights=True)
-    transaction.execute("set_account", key, new)
+    owner_keys = {
+        owner_key
+        for query in ("user_with_address", "find_user")
+        for owner_key, *_ in transaction.rows(query, new_address)
+    }
+    if owner_keys - {key} or not is_verified:
+        reason = "is another user's" if is_verified else "is not verified"
+        _log.warning("user %s keeps the address %s, because %r %s", user.name, user.account, new_address, reason)
+        return {"accountClaimed": new_address} if _remember(transaction, user, new_address) else {}
+    retire_address(transaction, user, new_address, keeps_rights=True)
+    transaction.execute("set_account", key, new_address)
+    # Links that answer a request without a sign-in may have been mailed to the old address.
     transaction.execute("close_answer_links", key)
-    return {"account": new, "accountBefore": user.account}
+    return {"account": new_address, "accountBefore": user.account}
 
 
-def retire_address(transaction: Transaction, user: UserInfo, new: str, *, keeps_rights: bool) -> None:
-    """Keep a user's address as a former one, and send its mail to the new one.
+def retire_address(transaction: Transaction, user: UserInfo, new_address: str, *, keeps_rights: bool) -> None:
+    """Keep a user's current address as a former address, and redirect its notifications to `new_address`.
 
-    It excludes the user for good. Only with `keeps_rights` can they answer requests that name a former address.
+    The old address always stays among the user's other addresses. Without `keeps_rights`, the user can no longer answer
+    requests that name any former address. `user` is the user before the change, and `new_address` is an identity, or ""
+    if the account is removed.
     """
     owner = identity(user.name)
-    if user.account is not None and user.account != new:
+    if user.account is not None and user.account != new_address:
         _remember(transaction, user, user.account)
         transaction.execute("put_setting", FORMER_ADDRESS_PREFIX + name_key(user.account), owner)
-        if "@" in new and "@" in user.account and (stored := addresses_of(transaction.rows, owner)):
-            moved = [one | {"to": new} if identity(one["to"]) == user.account else one for one in stored]
-            transaction.execute("put_reach", owner, encode(moved))
+        # An account's address may be a plain name, which cannot receive mail.
+        if (
+            "@" in new_address
+            and "@" in user.account
+            and (notification_addresses := addresses_of(transaction.rows, owner))
+        ):
+            redirected = [
+                entry | {"to": new_address} if identity(entry["to"]) == user.account else entry
+                for entry in notification_addresses
+            ]
+            transaction.execute("put_reach", owner, encode(redirected))
     for address in () if keeps_rights else other_addresses(transaction.rows, user):
+        # Set the value to "", but only if the former address still maps to this user.
         transaction.execute("move_setting", FORMER_ADDRESS_PREFIX + address, owner, "")
 
 
 def _remember(transaction: Transaction, user: UserInfo, address: str) -> bool:
-    known = other_addresses(transaction.rows, user)
-    if is_new := name_key(address) not in known:
+    """Add an address to a user's other addresses, and return whether it was new."""
+    addresses = other_addresses(transaction.rows, user)
+    if is_new := name_key(address) not in addresses:
         transaction.execute(
-            "put_setting", OTHER_ADDRESSES_PREFIX + identity(user.name), encode([*known, name_key(address)])
+            "put_setting", OTHER_ADDRESSES_PREFIX + identity(user.name), encode([*addresses, name_key(address)])
         )
     return is_new

@@ -1,4 +1,9 @@
-"""`Links`: single-use sign-in links, and links that answer one request without a sign-in."""
+"""`Links`: URLs whose secret lets a user act without a password.
+
+A *sign-in link* signs a user in once. An *answer link* is sent in a notification, and lets a user answer one request
+without signing in. The secret is the ``code`` in the URL, and only its hash is stored. Both kinds share the ``links``
+table with the confirmation codes of `slack.py`, and are distinguished by what is stored as the request id.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +31,7 @@ class AnswerLink(NamedTuple):
     """A link with which a user answers one request.
 
     Attributes:
-        id: its name in the audit log, which grants no access.
+        id: the link's name in the audit log. It is the start of the secret's hash, and grants no access.
     """
 
     id: str
@@ -55,9 +60,10 @@ class Links:
         """Use up a sign-in link and return its user; None if it is unknown, used or expired, or the user disabled."""
         hashed = hash_of(secret)
         if not await self._database.rows("find_link", hashed, _SIGN_IN, self._database.clock.now()):
-            return None  # a guess must not cost a commit
+            return None  # A guess must not cost a commit.
 
         def redeem(transaction: Transaction) -> UserInfo | None:
+            # Check again in the transaction, so that only one of two concurrent uses succeeds.
             user = _user_of_link(transaction.rows, hashed, _SIGN_IN, transaction.now)
             if user is not None:
                 transaction.execute("use_link", hashed, transaction.now)
@@ -66,9 +72,9 @@ class Links:
         return await self._database.write(redeem)
 
     async def create_answer(self, name: str, request_id: str) -> str:
-        """Create a link with which a user answers one request without signing in, and return its code for the URL.
+        """Create a link with which the user `name` answers one request without signing in, and return its secret.
 
-        It works for 7 days, or until the user is disabled or gets another password, account or other roles.
+        The link works for 7 days, or until the user is disabled or gets another password, account or other roles.
         Whether the user may answer is checked when they do.
 
         Raises:
@@ -81,7 +87,8 @@ class Links:
         return await self._add(name, self._database.clock.now() + _ANSWER_LINK_LIFETIME_US, request_id)
 
     async def find_answer(self, code: str, request_id: str) -> AnswerLink | None:
-        """Return the link with this code; None if it is unknown or ended, for another request, or a sign-in link."""
+        """Return the answer link with the secret `code`; None unless it is still valid and is for this request."""
+        # An empty id equals `_SIGN_IN`, and would match a sign-in link.
         if not request_id:
             return None
         hashed, now = hash_of(code), self._database.clock.now()
@@ -95,6 +102,7 @@ class Links:
         def add(transaction: Transaction) -> None:
             key, run_id, detail = require_enabled(transaction, user), None, {"user": user}
             if request_id is not None:
+                # A request's id is "<run id>-<number>".
                 run_id = request_id.rpartition("-")[0]
                 detail |= {"request": request_id, "link": hashed[:_LINK_ID_CHARACTERS]}
                 if not transaction.rows("request_by_id", request_id):
@@ -108,6 +116,7 @@ class Links:
 
 
 def _user_of_link(fetch: Query, hashed: str, request_id: str, now: int) -> UserInfo | None:
-    for (key,) in fetch("find_link", hashed, request_id, now):
-        return enabled_user(fetch, key)
+    """Return the user of a link; None if the link is unknown, used or expired, or the user is disabled."""
+    for (user_key,) in fetch("find_link", hashed, request_id, now):
+        return enabled_user(fetch, user_key)
     return None

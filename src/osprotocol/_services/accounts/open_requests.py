@@ -1,4 +1,11 @@
-"""`OpenRequests`: who can answer an open request, and which requests the current users cannot decide."""
+"""`OpenRequests`: who can answer an open request, and which requests the current users cannot decide.
+
+A request names its approvers when it opens. If they are later disabled or lose a role, it may wait forever, so the
+console and the commands warn of that. This module only reads; the rules are in `Roster` (`_store/quorum.py`).
+
+A *voter slot* is one approver's right to give one answer. A request has a *shortage* if too few people can still answer
+it. A *guard* is a rule that bars someone from answering, such as ``four_eyes``.
+"""
 
 from __future__ import annotations
 
@@ -20,11 +27,11 @@ T = TypeVar("T")
 
 
 class Obstacles(NamedTuple):
-    """What prevents an open request from being decided.
+    """What is wrong with the approvers of an open request.
 
     Attributes:
-        problems: with its quorum and its guards.
-        unable: the named approvers who cannot answer, each with the reason.
+        problems: the request's shortage, if any, and its guards that have no effect.
+        unable: the named approvers who cannot answer, as (name, reason).
     """
 
     problems: tuple[ApproverProblem, ...] = ()
@@ -45,6 +52,7 @@ class OpenRequests:
 
         def read(reader: Reader) -> VoterSlot | DenialReason | None:
             now = self._database.clock.now()
+            # This only prefetches, so that the queries of the next line share one round trip.
             reader.fetch([("request_by_id", (request_id,)), *eligibility_queries(person, now)])
             return voter_slot_in(reader.query, request_id, person, now, strict=strict)
 
@@ -57,11 +65,12 @@ class OpenRequests:
 
         def read(reader: Reader) -> Obstacles:
             roster = Roster(reader.query, now := self._database.clock.now(), strict=strict)
-            people = (need for name in request.approvers for need in eligibility_queries(name, now))
-            reader.fetch([("request_by_id", (request.id,)), ("any_user", ('%"approver"%',)), *people])
+            # Prefetch the queries that the roster will make, in one round trip.
+            approver_queries = (query for name in request.approvers for query in eligibility_queries(name, now))
+            reader.fetch([("request_by_id", (request.id,)), ("any_user", ('%"approver"%',)), *approver_queries])
             for state in map(RequestState._make, reader.query("request_by_id", request.id)):
-                unable = roster.unable_approvers(state, request.workflow)
-                return Obstacles(tuple(roster.problems(state, request.workflow)), tuple(unable.items()))
+                reason_by_name = roster.unable_approvers(state, request.workflow)
+                return Obstacles(tuple(roster.problems(state, request.workflow)), tuple(reason_by_name.items()))
             return Obstacles()
 
         return await self._database.read(read)
@@ -70,7 +79,7 @@ class OpenRequests:
         """Return the problems of all open requests, each with its request id, oldest first."""
 
         def problems(roster: Roster, request: RequestState, workflow: str) -> list[tuple[str, ApproverProblem]]:
-            return [(request.id, one) for one in roster.problems(request, workflow)]
+            return [(request.id, problem) for problem in roster.problems(request, workflow)]
 
         return await self._collect(problems)
 
@@ -86,7 +95,10 @@ class OpenRequests:
         return await self._collect(waiting)
 
     async def with_stranded(self, user: UserInfo) -> UserInfo:
-        """Return a user with `stranded` set: the requests waiting for them that neither they nor others can decide."""
+        """Return a copy of a user with `stranded` set, to show the consequences of a change to that user.
+
+        A request is stranded if it waits for the user, the user cannot answer it, and too few others can.
+        """
 
         def stranded(roster: Roster, request: RequestState, workflow: str) -> list[WaitingRequest]:
             if why_cannot_answer(user, workflow) is None or not _waits_for(roster, request, workflow, user.name):
@@ -97,10 +109,12 @@ class OpenRequests:
         return user.model_copy(update={"stranded": tuple(await self._collect(stranded))})
 
     async def _collect(self, results_of: Callable[[Roster, RequestState, str], list[T]]) -> list[T]:
+        """Call `results_of(roster, request, workflow)` for each open approval and input, and join the results."""
+
         def read(reader: Reader) -> list[T]:
             roster, results = Roster(reader.query, self._database.clock.now()), list[T]()
             for *columns, workflow in reader.query("open_for_people"):
-                with suppress(CorruptDatabaseError):  # lists show it as damaged, and it must not hide the others
+                with suppress(CorruptDatabaseError):  # A damaged request must not hide the others.
                     results += results_of(roster, RequestState._make(columns), workflow)
             return results
 
@@ -108,8 +122,11 @@ class OpenRequests:
 
 
 def _waits_for(roster: Roster, request: RequestState, workflow: str, person: str) -> bool:
+    """Return whether a person has yet to answer a request that either names them or has a shortage."""
     slot = roster.voter_slot_waiting_for(request, person)
     if slot is None:
         return False
+    # "[]" means that anyone may answer. A group's slot counts as named only if it was another member's, and was passed
+    # on to this person.
     is_named = request.approvers != "[]" and (slot.group is None or roster.user(slot.name) != roster.user(person))
     return is_named or roster.shortage(request, workflow) is not None

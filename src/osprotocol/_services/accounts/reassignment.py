@@ -1,4 +1,8 @@
-"""`Reassigner`: moves one person's part in open requests to another person."""
+"""`Reassigner`: lets another person answer the open requests that wait for someone, for ``osp reassign``.
+
+An admin uses it when an approver has left or cannot answer. This module selects the requests and checks the two people.
+The change itself is the `Reassign` command, which `decide` accepts or rejects for each request.
+"""
 
 from __future__ import annotations
 
@@ -31,14 +35,15 @@ class Reassigner:
     async def reassign(
         self, old: str, to: str, request_id: str | None = None, reason: str | None = None, *, by: str
     ) -> list[Reassignment]:
-        """Let another person give the answers that open requests expect from one person.
+        """Let another person give the answers that open requests expect from one person, and return each outcome.
 
         Args:
             old: the person whose answers are expected.
             to: the person who gives them from now on.
-            request_id: only this request. Without it, those of `OpenRequests.waiting_for`, each with its own outcome.
+            request_id: only this request. Without it, all of `OpenRequests.waiting_for` are reassigned, and a rejection
+                is reported in the result instead of raised.
             reason: recorded with each request.
-            by: who reassigns them.
+            by: the person who reassigns them.
 
         Raises:
             UserNotFoundError: one of the two people is unknown.
@@ -48,6 +53,7 @@ class Reassigner:
         Survives a crash: all reassignments with their audit records, or none.
         """
         for option, text in (("from", old), ("to", to), ("reason", check_text(reason, "reason"))):
+            # Reject text that cannot be stored.
             if (problem := find_problem(text)) is not None:
                 raise InvalidValueError(option, (problem,))
         for name in (old, to):
@@ -61,10 +67,12 @@ class Reassigner:
         def reassign_all(transaction: Transaction) -> list[Reassignment]:
             roster, results = Roster(transaction.rows, transaction.now), list[Reassignment]()
             _check_people(roster, old, to, has_requests=bool(request_ids))
-            for each in request_ids:
-                for request in map(RequestState._make, transaction.rows("request_by_id", each)):
+            for selected_id in request_ids:
+                for request in map(RequestState._make, transaction.rows("request_by_id", selected_id)):
                     command = Reassign(by, old, to, request.id, reason)
-                    results.append(_reassign(transaction, roster, request, command, is_only=request_id is not None))
+                    results.append(
+                        _reassign(transaction, roster, request, command, should_raise=request_id is not None)
+                    )
             return results
 
         return await self._database.write(reassign_all)
@@ -73,8 +81,11 @@ class Reassigner:
 def _check_people(roster: Roster, old: str, to: str, *, has_requests: bool) -> None:
     """Reject a person whom no request could accept, and a name that is probably misspelled."""
     old_user, new_user = roster.user(old), roster.user(to)
+    # An approver need not be a user, so a name counts as unknown only if no request waits for it either.
     if old_user is None and not has_requests:
         raise UserNotFoundError(old[:_SHOWN_CHARACTERS])
+    # The new person need not be a user only if the old one is none either, and the caller has opened the database
+    # directly. A server sets `acting`.
     if new_user is None and (old_user is not None or acting.get() is not None):
         raise UserNotFoundError(to[:_SHOWN_CHARACTERS])
     if new_user is not None:
@@ -84,8 +95,13 @@ def _check_people(roster: Roster, old: str, to: str, *, has_requests: bool) -> N
 
 
 def _reassign(
-    transaction: Transaction, roster: Roster, request: RequestState, command: Reassign, *, is_only: bool
+    transaction: Transaction, roster: Roster, request: RequestState, command: Reassign, *, should_raise: bool
 ) -> Reassignment:
+    """Apply the command to one request, and return the outcome.
+
+    If the command is rejected, the error is raised with `should_raise`. Otherwise the outcome is ``not-needed`` if the
+    new person can already answer and enough people can, and ``refused`` if not.
+    """
     workflow = transaction.state(request.run).workflow
     result = Reassignment(request_id=request.id, workflow=workflow, outcome="reassigned")
     try:
@@ -94,10 +110,10 @@ def _reassign(
         problem = error
     if problem is None:
         return result
-    if is_only:
+    if should_raise:
         raise problem
-    has_slot = isinstance(roster.slot(request, workflow, command.to), VoterSlot)
-    is_needless = has_slot and not roster.shortage(request, workflow)
+    can_already_answer = isinstance(roster.slot(request, workflow, command.to), VoterSlot)
+    is_needless = can_already_answer and not roster.shortage(request, workflow)
     text = problem.problem if isinstance(problem, InvalidOptionError) else str(problem)
     text = without_request_prefix(text, request.id)
     return result.model_copy(update={"outcome": "not-needed" if is_needless else "refused", "problem": text})

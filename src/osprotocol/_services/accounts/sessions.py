@@ -1,4 +1,9 @@
-"""`Sessions`: the sessions of signed-in browsers."""
+"""`Sessions`: stores the sessions of signed-in browsers.
+
+The browser keeps a secret in a cookie, and the table has only its hash. `server/auth/sessions.py` calls `open` at
+sign-in, `find` and `touch` for HTTP requests, and `close` at sign-out. That module also decides when a session has been
+idle for too long.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +23,8 @@ class BrowserSession(NamedTuple):
     """An open session.
 
     Attributes:
-        hash: of its secret. Everything but `Sessions.find` identifies the session by it.
-        seen_at: its last use, accurate to a minute.
+        hash: the hash of the session's secret, which `Sessions.touch` and `Sessions.close` take.
+        seen_at: the session's last use, accurate to a minute.
     """
 
     hash: str
@@ -55,9 +60,11 @@ class Sessions:
         secret, until = self._secret_ids.secret(), from_datetime(expires_at)
 
         def add(transaction: Transaction) -> None:
-            key, now = require_enabled(transaction, user), transaction.now
+            user_key, now = require_enabled(transaction, user), transaction.now
+            # Delete the expired sessions of all users.
             transaction.execute("forget_sessions", now)
-            transaction.execute("add_session", hash_of(secret), key, now, now, until)
+            # The new session is both created and last seen now.
+            transaction.execute("add_session", hash_of(secret), user_key, now, now, until)
 
         await self._database.write(add)
         return secret
@@ -74,7 +81,10 @@ class Sessions:
         return BrowserSession(hashed, user, *map(to_datetime, (row.created_at, row.seen_at, row.expires_at)))
 
     async def touch(self, session: str, seen_at: datetime | None = None) -> None:
-        """Record a use of the session with this hash, at most once a minute. `seen_at` saves a read."""
+        """Record a use of the session with the hash `session`, at most once a minute.
+
+        A caller that has just found the session can pass its `seen_at`, which saves a read.
+        """
         now = self._database.clock.now()
         if seen_at is None and (row := await self._find_row(session, now)):
             seen_at = to_datetime(row.seen_at)
@@ -82,7 +92,7 @@ class Sessions:
             await self._database.write(lambda transaction: transaction.execute("touch_session", session, now))
 
     async def close(self, session: str) -> None:
-        """Sign out the session with this hash."""
+        """Sign out the session with the hash `session`."""
         self._last_use.forget(session)
         await self._database.write(lambda transaction: transaction.execute("close_session", session))
 

@@ -1,6 +1,13 @@
 """`SlackAccounts`: which Slack accounts users have proved to own.
 
-The proof is a mark on the user's notification address, so removing the address also removes the proof.
+A click in Slack identifies only a *member ID*, such as ``U012AB3CD``. Before it may count as a user's vote, the user
+must confirm the account:
+
+1. The member ID is added to the user's notification addresses.
+2. At the first click, `server/channels/slack/interactions.py` calls `create_code`, and shows that Slack account a link.
+3. The user opens the link while signed in, and `server/console/pages/slack.py` calls `is_valid_code` and `confirm`.
+
+The proof is a flag on the stored address, so removing the address also removes the proof.
 """
 
 from __future__ import annotations
@@ -23,13 +30,16 @@ from osprotocol.engine import acting
 from osprotocol.protocol.http import UserInfo
 
 SLACK: Final = "slack"
-"""The name of the channel to Slack in which people can also vote. No other channel beside it can have this name."""
+"""The name of the notification channel in which people can also vote. No other channel may have this name."""
 SLACK_ID: Final = re.compile(r"[CGUW][A-Z0-9]{5,30}")
+"""The ID of a Slack channel (C or G) or of a member (U or W)."""
 CONFIRMED: Final = "confirmed"
-"""The key of the mark in a stored address."""
+"""The key of the flag in a stored address."""
 _CODE_SCOPE: Final = "slack/"
-"""With a member ID, what a code stores in place of a request id. No path names a request with a slash, so a code can
-never answer one."""
+"""Codes are stored in the ``links`` table, with this prefix and the member ID in place of a request id.
+
+No URL path can name a request id with a slash, so a code can never be used as a link that answers a request.
+"""
 _CODE_LIFETIME_US: Final = 600 * US_PER_S
 
 
@@ -56,9 +66,9 @@ class SlackAccounts:
         return await self._database.read_small(lambda reader: confirmed_accounts(reader.query, name))
 
     async def create_code(self, name: str, member: str) -> str:
-        """Create the code with which a user proves to own a Slack account. Show it to that account only.
+        """Create the code with which a user proves to own a Slack account. Show the code to that account only.
 
-        It works once, for that user, within ten minutes.
+        The code works once, for that user, within ten minutes.
 
         Raises:
             UserNotFoundError: there is no such user.
@@ -105,37 +115,39 @@ def owners_of_member(fetch: Query, member: str) -> list[str]:
     return [
         owner
         for owner, addresses in addresses_by_owner(fetch).items()
-        if is_person(owner) and any((one["channel"], one["to"]) == (SLACK, member) for one in addresses)
+        if is_person(owner) and any((address["channel"], address["to"]) == (SLACK, member) for address in addresses)
     ]
 
 
 def confirmed_accounts(fetch: Query, name: str) -> tuple[str, ...]:
     """Return the member IDs that a user has proved to own."""
-    return tuple(one["to"] for one in addresses_of(fetch, name) if one.get(CONFIRMED))
+    return tuple(address["to"] for address in addresses_of(fetch, name) if address.get(CONFIRMED))
 
 
 def set_confirmed(transaction: Transaction, name: str, members: Collection[str], *, by: str) -> None:
     """Mark exactly these of a user's Slack addresses as confirmed, with an audit record for each change."""
-    before = confirmed_accounts(transaction.rows, name)
-    if set(before) == set(members):
+    previously_confirmed = confirmed_accounts(transaction.rows, name)
+    if set(previously_confirmed) == set(members):
         return
     addresses = addresses_of(transaction.rows, name)
-    for one in addresses:
-        one.pop(CONFIRMED, None)
-        if one["channel"] == SLACK and one["to"] in members:
-            one[CONFIRMED] = True
+    for address in addresses:
+        address.pop(CONFIRMED, None)
+        if address["channel"] == SLACK and address["to"] in members:
+            address[CONFIRMED] = True
     transaction.execute("put_reach", identity(name), encode(addresses))
-    key, user = find_user(transaction.rows, name)
-    for member in sorted({*before} ^ {*members}):
+    user_key, user = find_user(transaction.rows, name)
+    for member in sorted({*previously_confirmed} ^ {*members}):
         action = "slack.confirm" if member in members else "slack.end"
         transaction.audit(action, acting.get(), None, {"user": user.name, "member": member}, by=by)
-    if set(before) - set(members):
-        transaction.execute("close_answer_links", key)  # messages to the removed account contain such links
+    if set(previously_confirmed) - set(members):
+        # Messages to the removed account contain links that answer for the user.
+        transaction.execute("close_answer_links", user_key)
 
 
 def _is_valid_code(fetch: Query, name: str, member: str, code: str, now: int) -> bool:
+    """Return whether a code is unused, unexpired, and was created for this enabled user and this member ID."""
     # The account must already be an address of the user, so that nobody can be tricked into confirming another one.
     if not SLACK_ID.fullmatch(member) or owners_of_member(fetch, member) != [identity(name)]:
         return False
-    key, user = find_user(fetch, name)
-    return not user.disabled and fetch("find_link", hash_of(code), _CODE_SCOPE + member, now) == [(key,)]
+    user_key, user = find_user(fetch, name)
+    return not user.disabled and fetch("find_link", hash_of(code), _CODE_SCOPE + member, now) == [(user_key,)]

@@ -1,4 +1,14 @@
-"""`SsoAccounts`: maps single sign-on accounts to users, and keeps their roles and groups in step with the provider."""
+"""`SsoAccounts`: maps single sign-on accounts to users, and updates their roles and groups from the provider.
+
+`server/sso/` authenticates a person with the identity provider, and then `server/sso/company.py` calls `sign_in`. The
+account's user is the first of these:
+
+1. The user who is *connected* to the account, by its issuer and subject.
+2. The user for whom an admin has *reserved* the account's address. That user is then connected.
+3. A new user, named after the address.
+
+A matching name or address alone never connects an account, because it may belong to another person.
+"""
 
 from __future__ import annotations
 
@@ -22,11 +32,12 @@ _SHOWN_GROUPS = 10
 
 
 class Gap(NamedTuple):
-    """Why a provider may have told less than it knows. What is missing is then unknown, not empty.
+    """Why a provider may have reported less than it knows. What is missing is then unknown, not empty.
 
     Attributes:
-        problem: the cause, with the remedy.
-        is_lasting: it will be the same at the next sign-in.
+        problem: the cause and the remedy, for an error message.
+        is_lasting: the next sign-in will have the same gap, as when an account has too many groups for the provider to
+            list. False if a call to the provider has failed.
     """
 
     problem: str
@@ -37,12 +48,12 @@ class Account(NamedTuple):
     """An account as its identity provider describes it.
 
     Attributes:
-        issuer: the provider.
+        issuer: identifies the provider.
         subject: the provider's id for the account, which is never given to another person.
-        address: a verified e-mail address, or a name. None if no address is verified.
-        groups: None if the provider reports no groups.
-        gap: why the address or the groups may be missing.
-        unverified: the e-mail address, if it is not verified.
+        address: a verified email address, or a name. None if no address is verified.
+        groups: the account's groups; None if the provider has not reported them.
+        gap: why the address or the groups may be missing; None if there is no such reason.
+        unverified: the email address if it is not verified; otherwise "".
     """
 
     issuer: str
@@ -65,13 +76,13 @@ class SsoAccounts:
         return next((name for _key, name in rows), None)
 
     async def sign_in(self, account: Account, roles: Mapping[str, bool], *, via: str) -> UserInfo:
-        """Return the user of an account, after updating its address, roles and groups. The first sign-in adds it.
+        """Return the user of an account, after updating the address, roles and groups. The first sign-in adds the user.
 
         Args:
             account: the authenticated account.
             roles: for each role that the provider controls, whether the account has it. Other roles stay as they are.
-                If it is empty, groups stay too, and no user is added.
-            via: for the audit log.
+                An empty mapping means that admins manage the users: groups stay too, and no user is added.
+            via: how the person signed in, for the audit log.
 
         Raises:
             NotPermittedError: the person may not sign in, with the reason.
@@ -82,7 +93,8 @@ class SsoAccounts:
         """
 
         def provision(transaction: Transaction) -> UserInfo:
-            # Otherwise the user that another server adds between two of these reads would look like a namesake.
+            # Without the lock, another server could add this account's user between two reads, and it would look like
+            # another person with the same name.
             transaction.lock("sign-in")
             key = _find_or_connect(transaction, account, via)
             if key is None:
@@ -92,16 +104,20 @@ class SsoAccounts:
         user = await self._database.write(provision)
         if user.disabled:
             raise NotPermittedError(user.name, "sign in", "an admin disabled this user")
-        if not user.roles:  # raised after the commit, so that the user's tokens and other sessions lose the roles too
+        # This is raised after the commit, so that the user's tokens and other sessions lose the roles too.
+        if not user.roles:
             raise _no_role(account)
         return user
 
 
 def _find_or_connect(transaction: Transaction, account: Account, via: str) -> int | None:
-    """Return the key of the account's user, connecting it if an admin has reserved its address; None if there is none.
+    """Return the row key of the account's user; None if the user has yet to be added.
+
+    If an admin has reserved the account's address for a user, that user is connected first.
 
     Raises:
-        NotPermittedError: a user has this name or address, and only an admin can declare it the same person.
+        NotPermittedError: the account is new and has no verified address. Or a user has this name or address, and only
+            an admin can declare that it is the same person.
     """
     for key, _name in transaction.rows("user_with_account", account.issuer, account.subject):
         return int(key)
@@ -130,6 +146,7 @@ def _find_or_connect(transaction: Transaction, account: Account, via: str) -> in
 
 
 def _add(transaction: Transaction, account: Account, roles: Mapping[str, bool], via: str) -> UserInfo:
+    """Add the user for an account's first sign-in, or raise one of the errors that `SsoAccounts.sign_in` lists."""
     name, granted = account.address or "", tuple(role for role in ROLES if roles.get(role))
     user_identity, groups = check_user_name(name), _groups_of(account)
     if not roles:
@@ -139,6 +156,7 @@ def _add(transaction: Transaction, account: Account, roles: Mapping[str, bool], 
         raise InvalidNameError("user name", name[:40], "it contains a slash")
     if not granted:
         raise _no_role(account)
+    # None is the password hash: this user has no password.
     transaction.execute("add_user", name, user_identity, encode(granted), encode(groups), None, transaction.now)
     key, _ = find_user(transaction.rows, name)
     transaction.execute("connect_user", key, user_identity, account.issuer, account.subject)
@@ -156,8 +174,10 @@ def _update(transaction: Transaction, key: int, account: Account, roles: Mapping
     user = load_user(transaction, key)
     granted = tuple(role for role in ROLES if roles.get(role, role in user.roles))
     groups = _groups_of(account) if roles else user.groups
+    # The groups are unknown. Removing rights would punish the person for the provider's fault, and keeping them could
+    # outlast their removal at the provider. So reject the sign-in if a role would be lost, or if the stored groups
+    # could never be checked again. Otherwise keep the stored groups.
     if roles and account.groups is None and account.gap is not None:
-        # Removing them would punish the person, and letting them be used would outlast their removal at the provider.
         if set(user.roles) - set(granted) or (user.groups and account.gap.is_lasting):
             raise NotPermittedError(user.name, "sign in", account.gap.problem)
         groups = user.groups
@@ -186,6 +206,7 @@ def _groups_of(account: Account) -> tuple[str, ...]:
 
 
 def _no_role(account: Account) -> NotPermittedError:
+    """Return the error for an account whose groups give it no role."""
     problem = "the sign-in told no groups, and without a group this account has no role"
     if account.groups is not None:
         shown = ", ".join(account.groups[:_SHOWN_GROUPS]) or "none"

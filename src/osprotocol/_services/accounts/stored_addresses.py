@@ -1,4 +1,9 @@
-"""The notification addresses of users and groups, as the ``reach`` table stores them."""
+"""Reads the notification addresses of users and groups, as the ``reach`` table stores them.
+
+The table has one JSON list for each *owner*: the identity (normalized name) of a user, a group with its ``@``, or
+`EVERYBODY`. `notifications/addresses.py` edits the lists. The readers are in this package because changes to accounts
+need them too.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +17,10 @@ EVERYBODY: Final = "*"
 """The owner of the addresses that are notified of requests without named approvers."""
 
 StoredAddress = dict[str, Any]
-"""The wire form of an `Address`. That of a Slack account can also have the mark that its owner has confirmed it."""
+"""An `Address` as JSON, with the keys ``channel``, ``to``, ``afterMs``, ``outcomes`` and possibly ``problems``.
+
+The address of a Slack account also has ``confirmed`` once its owner has proved to own it; see `slack.py`.
+"""
 
 
 def is_person(owner: str) -> bool:
@@ -21,7 +29,7 @@ def is_person(owner: str) -> bool:
 
 
 def addresses_of(fetch: Query, name: str) -> list[StoredAddress]:
-    """Return the addresses of one owner."""
+    """Return the addresses of one owner; an empty list if none are stored or the JSON is damaged."""
     for (text,) in fetch("find_reach", identity(name)):
         return decode_or(text, list, [])
     return []

@@ -1,4 +1,8 @@
-"""`Tokens`: the bearer tokens with which programs act for a user."""
+"""`Tokens`: the bearer tokens with which programs act for a user.
+
+A token's secret has the form ``osp_<id>_<random part>``. The id is public and finds the row, which has only the hash of
+the whole secret. A token can be limited to some roles and workflows, and never allows more than its user currently may.
+"""
 
 from __future__ import annotations
 
@@ -38,9 +42,10 @@ class Tokens:
         return tokens if user is None else [token for token in tokens if identity(token.user) == identity(user)]
 
     async def find(self, secret: str) -> TokenInfo | None:
-        """Return the token; None if it is unknown, expired or revoked, or its user is disabled.
+        """Return the token with this secret; None if it is unknown, expired or revoked, or its user is disabled.
 
-        Its roles and workflows are limited to those that its user still has. Its use is written at most once a minute.
+        The token's roles and workflows are limited to those that its user still has. The use is recorded in the
+        background, at most once a minute.
         """
         prefix, _, rest = secret.partition("_")
         token_id, _, _ = rest.partition("_")
@@ -69,45 +74,61 @@ class Tokens:
         expires_at: datetime | None = None,
         by: str,
     ) -> tuple[TokenInfo, str]:
-        """Create a token. Return it with its secret, which is not stored and cannot be read again.
+        """Create a token, and return it with its secret. The secret is not stored and cannot be read again.
 
         Args:
-            user: the user for whom it acts.
-            label: its purpose.
-            roles: a subset of the user's roles; None means all of them.
-            workflows: the only workflows that it can use; None means all that the user can use.
-            expires_at: when it expires; None means never.
-            by: who creates it.
+            user: the user for whom the token acts.
+            label: the token's purpose, for people.
+            roles: a subset of the user's roles; None means all that the user has now.
+            workflows: the only workflows that the token can use; None means all that the user can use.
+            expires_at: when the token expires; None means never.
+            by: the person who creates the token.
 
         Raises:
             UserNotFoundError: there is no such user.
-            InvalidOptionError: the user lacks one of the roles or workflows.
+            InvalidOptionError: the user lacks one of the roles or workflows, the label is invalid, or `expires_at` has
+                passed.
 
         Survives a crash: the token with its audit record, or neither.
         """
         token_id = self._secret_ids.token_id()
         secret = f"{_PREFIX}_{token_id}_{self._secret_ids.secret()}"
         requested_roles = None if roles is None else check_roles(roles)
-        scope = None if workflows is None else sorted(set(workflows))
+        workflow_names = None if workflows is None else sorted(set(workflows))
         until = None if expires_at is None else from_datetime(expires_at)
-        for name in scope or ():
+        for name in workflow_names or ():
             check_name(name, "workflow name")
         if len(label) > limits.LABEL_VALUE_CHARACTERS or not label.isprintable():
             raise InvalidOptionError("label", f"must be at most {limits.LABEL_VALUE_CHARACTERS} visible characters")
 
         def add(transaction: Transaction) -> TokenInfo:
-            key, owner = find_user(transaction.rows, user)
+            user_key, owner = find_user(transaction.rows, user)
             granted = owner.roles if requested_roles is None else requested_roles
             if missing := [role for role in granted if role not in owner.roles]:
                 raise InvalidOptionError("roles", f"{owner.name} does not have the role {' or '.join(missing)}")
-            if hidden := [name for name in scope or () if not owner.sees(name)]:
-                raise InvalidOptionError("workflows", f"{owner.name} cannot use the workflow {' or '.join(hidden)}")
+            if forbidden := [name for name in workflow_names or () if not owner.sees(name)]:
+                raise InvalidOptionError("workflows", f"{owner.name} cannot use the workflow {' or '.join(forbidden)}")
             if until is not None and until <= transaction.now:
                 raise InvalidOptionError("expires_at", "must be in the future")
-            scope_json = None if scope is None else encode(scope)
-            values = (token_id, key, label, hash_of(secret), encode(granted), scope_json, transaction.now, until)
+            workflows_json = None if workflow_names is None else encode(workflow_names)
+            values = (
+                token_id,
+                user_key,
+                label,
+                hash_of(secret),
+                encode(granted),
+                workflows_json,
+                transaction.now,
+                until,
+            )
             transaction.execute("add_token", *values)
-            detail = {"token": token_id, "user": owner.name, "label": label, "roles": granted, "workflows": scope}
+            detail = {
+                "token": token_id,
+                "user": owner.name,
+                "label": label,
+                "roles": granted,
+                "workflows": workflow_names,
+            }
             transaction.audit("token.add", acting.get(), None, detail, by=by)
             return _load(transaction, token_id)
 
@@ -127,6 +148,7 @@ class Tokens:
             if token.revoked_at is not None:
                 return token
             transaction.execute("revoke_token", token_id, transaction.now)
+            # Any new value makes open streams check their credentials again.
             transaction.execute("put_setting", RIGHTS_VERSION, self._secret_ids.token_id())
             transaction.audit("token.revoke", acting.get(), None, {"token": token_id, "user": token.user}, by=by)
             return _load(transaction, token_id)
@@ -143,14 +165,16 @@ def _load(transaction: Transaction, token_id: str) -> TokenInfo:
 
 
 def _token_info(row: Iterable[Any]) -> TokenInfo:
-    token_id, user, label, roles, own_workflows, user_workflows, *instants = row
-    scopes = [set(decode(text)) for text in (own_workflows, user_workflows) if text is not None]
+    """Return the token in a row, limited to the workflows that both the token and its user allow."""
+    token_id, user, label, roles, token_workflows, user_workflows, *instants = row
+    # Each column is a JSON list of workflows, or None for no restriction.
+    restrictions = [set(decode(text)) for text in (token_workflows, user_workflows) if text is not None]
     names = ("created_at", "expires_at", "used_at", "revoked_at")
     return TokenInfo(
         id=token_id,
         user=user,
         label=label,
         roles=tuple(decode(roles)),
-        workflows=tuple(sorted(set.intersection(*scopes))) if scopes else None,
+        workflows=tuple(sorted(set.intersection(*restrictions))) if restrictions else None,
         **{name: to_datetime(at) for name, at in zip(names, instants, strict=True) if at is not None},
     )

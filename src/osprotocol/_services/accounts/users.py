@@ -1,4 +1,12 @@
-"""`Users`: who may sign in to a server, with which roles, groups and workflows."""
+"""`Users`: who may sign in to a server, with which roles, groups and workflows.
+
+Roles say what a user may do, groups let a request name several approvers at once, and a list of workflows restricts the
+user to those. Users are disabled, not deleted.
+
+A user's *key* is the number of the row, and the *identity* is the name with case and Unicode form normalized. The
+*account* is the address with which the user signs in through single sign-on (`sso.py`). An *answer link* lets the user
+answer one request without signing in (`links.py`).
+"""
 
 from __future__ import annotations
 
@@ -37,12 +45,12 @@ class Users:
         return [user_of_row(row) for row in await self._database.rows("all_users")]
 
     async def find(self, name: str) -> UserInfo | None:
-        """Return the user with this name, ignoring case and Unicode form."""
+        """Return the user with this name, ignoring case and Unicode form; None if there is none."""
         rows = await self._database.rows("find_user", identity(name))
         return user_of_row(rows[0]) if rows else None
 
     async def password_hash_of(self, name: str) -> str | None:
-        """Return the stored hash of a user's password."""
+        """Return the stored hash of a user's password; None if there is no such user, or no password."""
         rows = await self._database.rows("password_of", identity(name))
         return next((password_hash for (password_hash,) in rows), None)
 
@@ -57,7 +65,7 @@ class Users:
         password_hash: str | None = None,
         by: str,
     ) -> UserInfo:
-        """Add a user. With `workflows`, the user can use only these.
+        """Add a user and return it. The arguments are as in `change`; `workflows=None` allows all workflows.
 
         Raises:
             UserExistsError: a user has this name.
@@ -67,7 +75,7 @@ class Users:
         Survives a crash: the user with its audit record, or neither.
         """
         new_roles, user_identity, new_groups = check_roles(roles), check_user_name(name), check_groups(groups)
-        scope = None if workflows is None else _check_workflows(workflows)
+        allowed_workflows = None if workflows is None else _check_workflows(workflows)
 
         def add(transaction: Transaction) -> UserInfo:
             if rows := transaction.rows("find_user", user_identity):
@@ -77,11 +85,11 @@ class Users:
             key, _ = find_user(transaction.rows, name)
             if account:
                 _reserve_account(transaction, key, account)
-            if scope is not None:
-                transaction.execute("set_workflows", key, encode(scope))
+            if allowed_workflows is not None:
+                transaction.execute("set_workflows", key, encode(allowed_workflows))
             detail = {"user": name, "roles": new_roles, "password": password_hash is not None}
             detail |= {"groups": new_groups} if new_groups else {}
-            detail |= {"workflows": scope} if scope else {}
+            detail |= {"workflows": allowed_workflows} if allowed_workflows else {}
             detail |= {"account": account} if account else {}
             transaction.audit("user.add", acting.get(), None, detail, by=by)
             return load_user(transaction, key)
@@ -102,35 +110,38 @@ class Users:
         by: str,
         keep_an_admin: bool = False,
     ) -> UserInfo:
-        """Change a user. An argument that is None leaves its property as it is.
+        """Change a user and return the result. An argument that is None leaves its property as it is.
 
-        A new password and disabling close the user's sessions and links. Other roles and another account close the
-        user's answer links. After disabling and with another account, Slack accounts must be confirmed again.
+        Some changes also revoke credentials:
+
+        - A new password or disabling closes the user's sessions and all links.
+        - Other roles or another account close the user's answer links.
+        - After disabling or with another account, Slack accounts must be confirmed again.
 
         Args:
-            name: of the user.
+            name: the user's name.
             roles: replace the user's roles.
             groups: replace the user's groups.
             workflows: the only workflows that the user can use from now on.
             all_workflows: remove the restriction to some workflows.
             account: the address of the user's single sign-on account; "" removes it.
-            password_hash: of the new password.
+            password_hash: the hash of the new password.
             disabled: whether the user is locked out.
-            by: who makes the change.
-            keep_an_admin: reject a change after which no admin could undo it.
+            by: the person who makes the change.
+            keep_an_admin: reject a change after which no admin would be left to undo it.
 
         Raises:
             UserNotFoundError: there is no such user.
-            InvalidOptionError: a role is unknown, there are too many groups, the account is another user's, or the
-                user is the only admin.
+            InvalidOptionError: a role is unknown, there are too many groups, the account is another user's, or the user
+                is the only admin.
             InvalidNameError: the name of a group or workflow is invalid.
 
         Survives a crash: the change with its audit record, or neither.
         """
         new_roles = None if roles is None else check_roles(roles)
         new_groups = None if groups is None else check_groups(groups)
-        scope = None if workflows is None else _check_workflows(workflows)
-        if scope is not None and all_workflows:
+        allowed_workflows = None if workflows is None else _check_workflows(workflows)
+        if allowed_workflows is not None and all_workflows:
             raise InvalidOptionError("workflows", "name some workflows or allow all of them, not both")
 
         def change(transaction: Transaction) -> UserInfo:
@@ -142,9 +153,11 @@ class Users:
             if new_groups is not None:
                 transaction.execute("set_groups", key, encode(new_groups))
                 detail |= {"groups": new_groups, "groupsBefore": user.groups}
-            if scope is not None or all_workflows:
-                transaction.execute("set_workflows", key, None if scope is None else encode(scope))
-                detail |= {"workflows": scope or "all", "workflowsBefore": user.workflows or "all"}
+            if allowed_workflows is not None or all_workflows:
+                transaction.execute(
+                    "set_workflows", key, None if allowed_workflows is None else encode(allowed_workflows)
+                )
+                detail |= {"workflows": allowed_workflows or "all", "workflowsBefore": user.workflows or "all"}
             if account is not None:
                 _reserve_account(transaction, key, account)
                 retire_address(transaction, user, identity(account), keeps_rights=False)
@@ -159,9 +172,11 @@ class Users:
                 transaction.execute("close_sessions", key)
                 transaction.execute("close_links", key)
             if disabled or account is not None:
+                # Leave none of the user's Slack accounts confirmed.
                 set_confirmed(transaction, user.name, (), by=by)
             if new_roles not in (None, user.roles) or account is not None:
                 transaction.execute("close_answer_links", key)
+            # This read sees the changes above, and raising rolls them back.
             users = map(user_of_row, transaction.rows("all_users"))
             if keep_an_admin and not any(map(_manages_users, users)):
                 raise InvalidOptionError("user", f"{user.name} is the only admin; make another user an admin first")
@@ -172,7 +187,7 @@ class Users:
         return await self._database.write(change)
 
     async def set_away(self, name: str, until: datetime | None, deputy: str | None, *, by: str) -> UserInfo:
-        """Let a deputy answer the requests that name a user, until an instant. With None, the absence ends now.
+        """Let a deputy answer the requests that name a user, until an instant. `until=None` ends the absence now.
 
         Raises:
             UserNotFoundError: there is no such user or deputy.
@@ -188,17 +203,17 @@ class Users:
                 transaction.execute("set_away", key, None, None)
                 transaction.audit("user.back", acting.get(), None, {"user": user.name}, by=by)
                 return load_user(transaction, key)
-            _, other = find_user(transaction.rows, deputy or "")
+            _, deputy_user = find_user(transaction.rows, deputy or "")
             if ends_at <= transaction.now:
                 raise InvalidOptionError("until", "must be in the future")
-            if other.name == user.name:
+            if deputy_user.name == user.name:
                 raise InvalidOptionError("deputy", "must be another person")
             check_can_answer(user, "user")  # a deputy must not give an answer that the user could not give
-            check_can_answer(other, "deputy")
-            if user.workflows is not None and not any(map(other.sees, user.workflows)):
-                raise InvalidOptionError("deputy", f"{other.name} cannot use any workflow of {user.name}")
-            transaction.execute("set_away", key, other.name, ends_at)
-            detail = {"user": user.name, "until": to_iso(ends_at), "deputy": other.name}
+            check_can_answer(deputy_user, "deputy")
+            if user.workflows is not None and not any(map(deputy_user.sees, user.workflows)):
+                raise InvalidOptionError("deputy", f"{deputy_user.name} cannot use any workflow of {user.name}")
+            transaction.execute("set_away", key, deputy_user.name, ends_at)
+            detail = {"user": user.name, "until": to_iso(ends_at), "deputy": deputy_user.name}
             transaction.audit("user.away", acting.get(), None, detail, by=by)
             return load_user(transaction, key)
 
@@ -230,7 +245,9 @@ def require_enabled(transaction: Transaction, name: str) -> int:
 
 
 def _reserve_account(transaction: Transaction, key: int, address: str) -> None:
-    """Connect the next single sign-on with this address to the user.
+    """Reserve an address for a user, so that the next single sign-on with it is connected to that user.
+
+    Any account that was connected before is disconnected. An empty address only does that.
 
     Raises:
         InvalidOptionError: the address is another user's.
@@ -241,6 +258,7 @@ def _reserve_account(transaction: Transaction, key: int, address: str) -> None:
         if owner_key != key:
             name = load_user(transaction, owner_key).name
             raise InvalidOptionError("account", f"{address[:_SHOWN_CHARACTERS]} is the account of user {name}")
+    # The issuer and subject stay None until that sign-in.
     transaction.execute("connect_user", key, address_identity, None, None)
 
 
@@ -272,6 +290,7 @@ def _check_workflows(workflows: Iterable[str]) -> tuple[str, ...]:
 
 
 def _manages_users(user: UserInfo) -> bool:
+    """Return whether a user can change users, which takes an enabled admin who is not limited to some workflows."""
     return "admin" in user.roles and not user.disabled and user.workflows is None
 
 
@@ -282,6 +301,7 @@ def check_groups(groups: Iterable[str]) -> tuple[str, ...]:
         InvalidOptionError: there are too many.
         InvalidNameError: a name is invalid.
     """
+    # Names with the same identity are duplicates, and the last spelling is kept.
     names = {identity(name): name.strip() for name in groups}.values()
     if len(names) > limits.GROUPS_PER_PERSON:
         limit = limits.GROUPS_PER_PERSON
@@ -296,7 +316,7 @@ def check_groups(groups: Iterable[str]) -> tuple[str, ...]:
 
 
 def check_user_name(name: str) -> str:
-    """Return the identity of a new user's name.
+    """Check the name of a new user, and return its identity.
 
     Raises:
         InvalidNameError: the name is invalid.
