@@ -1,4 +1,10 @@
-"""`blocking` and `start`: the client for code without an event loop. The rest is imported at first use."""
+"""The client for code without an event loop, with its entry points `blocking` and `start`.
+
+A blocking call runs a method of the async `Client` on an event loop in another thread, and waits for the result.
+`client.py` and `handles.py` have the classes that users hold, and `mirror.py` generates most of their methods.
+`routes.py` chooses the client and loop for each call, `call.py` hands the call over, and `background.py` provides a
+loop if the program has none. These modules are imported at first use, to keep ``import osprotocol`` quick.
+"""
 
 from __future__ import annotations
 
@@ -26,6 +32,7 @@ def blocking(*, detached: bool = False) -> BlockingClient:
         detached: use a connection of its own to the same runs. Its starts are stored at once, even in Django's
             ``atomic()`` or on the event loop of the connected client.
     """
+    # The first call imports modules, and a child that is forked meanwhile would inherit their locks.
     with no_fork():
         return _shared_client(detached)
 
@@ -45,4 +52,5 @@ def start(workflow: Workflow[P, Any], /, *args: P.args, **kwargs: P.kwargs) -> s
     return blocking().start(workflow, *args, **kwargs).id
 
 
+# `Task.delay` needs the blocking client, but `task.py` is in a lower layer and cannot import it.
 Task._blocking = blocking

@@ -1,4 +1,12 @@
-"""`Background`: the thread, event loop and clients that a process keeps for its blocking calls."""
+"""Provides the thread, event loop and clients that execute blocking calls when the program has no loop for them.
+
+`background` returns the process's `Background`, which the first call starts. It keeps one async client for each target
+(a database or server) that is in use, and `OwnRoute` in `routes.py` sends calls to it.
+
+Most of the module keeps that thread safe in web servers. It pauses the thread around a fork, lets a forked child start
+its own, and closes the clients at exit. It uses real threads and locks even if gevent has patched `threading`. A lock
+from `held_lock` serves as an event: one thread waits by acquiring it, and another signals by releasing it.
+"""
 
 from __future__ import annotations
 
@@ -34,10 +42,12 @@ if TYPE_CHECKING:
     from osprotocol._blocking.direct import Direct
 
 _PAUSE_S: Final = BUSY_TIMEOUT_MS / 1_000 + 5
-"""How long a fork waits for the work in progress: longer than a commit waits for a locked file."""
+"""How long a fork waits for the work in progress. This is longer than a commit waits for a locked SQLite file."""
 _CLOSE_S: Final = 5.0
-"""How long the exit waits for the clients to close. Everything that a call has returned is stored before."""
+"""How long to wait for the clients to close. Giving up loses nothing, since a call returns only once its work is
+stored."""
 _RELEASE_EVERY_S: Final = 1.0
+"""How often the loop releases the objects of freed handles. See `Background.keep`."""
 
 
 class _Shared:
@@ -50,23 +60,28 @@ class _Shared:
         self.engine: Any = None
         self.direct: Direct | None = None
         self._file: tuple[int, int] | None = None
+        """The identity that the SQLite file had when it was opened, or None for other targets."""
         self.opening = asyncio.get_running_loop().create_task(self._open(target), context=Context())
 
     async def _open(self, target: Target) -> Client:
         client = connect(target.url, token=target.token, worker=False)
+        # Open the client without registering it as the program's connected client.
         await client._open_unlisted()
         self.engine = engine_of(client)
         if self.engine.capabilities["callbacks"]:
             self.engine.callbacks.run_in_thread = _in_new_thread
+            # If the program has its own client for this target, that client calls the workflows' declared callbacks.
             self.engine.callbacks.is_secondary = lambda: _is_connected_to(target)
         self._file = None if self.path is None else file_identity(self.path)
+        # Only an embedded engine has a store. The engine for a server does not.
         if hasattr(self.engine, "store"):
             self.engine.router.feed.release_dropped = self._release_dropped
             self.direct = None if has_green_threads() else self._new_direct(client)
         return client
 
     def _new_direct(self, client: Client) -> Direct | None:
-        from osprotocol._blocking.direct import Direct, SqliteDirect  # a client over HTTP loads no engine
+        # Import here, so that a client over HTTP does not load the embedded engine.
+        from osprotocol._blocking.direct import Direct, SqliteDirect
 
         path, file = self.path, self._file
         if path is None:
@@ -74,34 +89,43 @@ class _Shared:
         try:
             return SqliteDirect(self.engine, NewHandles(client), lambda: file_identity(path) == file)
         except RuntimeError:
-            return None  # Python 3.12 starts no thread in an `atexit` function, and the loop needs none
+            # Python 3.12 cannot start the writer's thread in an `atexit` function. Starts then go through the loop,
+            # which does not need that thread.
+            return None
 
     @property
     def path(self) -> str | None:
-        """The SQLite file, once it is open."""
+        """The path of the SQLite file, or None before it is open and for other targets."""
         path = getattr(getattr(self.engine, "store", None), "path", None)
         return None if path is None else str(path)
 
     @property
     def is_usable(self) -> bool:
-        """False after the connection has failed, or the file was deleted or replaced."""
+        """Whether new calls may use the client. False if connecting has failed, or the file was deleted or replaced."""
         if not self.opening.done():
             return True
         return self.engine is not None and (self.path is None or file_identity(self.path) == self._file)
 
     @property
     def is_in_sqlite(self) -> bool:
-        """Whether another thread may be executing SQLite's code for it."""
+        """Whether a writer or reader thread of this client may be inside SQLite, and so may hold its locks."""
         return self.path is not None and not (self.engine.writer.is_between_commits and self.engine.readers.is_idle)
 
 
 def _is_connected_to(target: Target) -> bool:
-    known = current.connected()
-    return known is not None and (known.target, known.process) == (target, os.getpid()) and known.loop.is_running()
+    connected = current.connected()
+    return (
+        connected is not None
+        and (connected.target, connected.process) == (target, os.getpid())
+        and connected.loop.is_running()
+    )
 
 
 async def _in_new_thread(callback: Callable[..., Any], *args: Any) -> Any:
-    """Call a callback where it may block, and use the blocking client, without stopping the calls of others."""
+    """Call a user's callback in a new thread, and return its result.
+
+    There the callback may block, and may use the blocking client, without stopping the loop that all calls share.
+    """
     outcome: concurrent.futures.Future[Any] = concurrent.futures.Future()
 
     def work() -> None:
@@ -110,6 +134,8 @@ async def _in_new_thread(callback: Callable[..., Any], *args: Any) -> Any:
                 with django_connections.closing_connections():
                     value = callback(*args)
             except BaseException as error:  # noqa: BLE001 - it is raised on the loop
+                # An asyncio future cannot hold `StopIteration`, and an exception such as `SystemExit` would stop the
+                # loop.
                 is_ordinary = isinstance(error, Exception) and not isinstance(error, StopIteration)
                 outcome.set_exception(error if is_ordinary else RuntimeError(f"the callback raised {error!r}"))
             else:
@@ -121,18 +147,23 @@ async def _in_new_thread(callback: Callable[..., Any], *args: Any) -> Any:
 
 
 def _new_loop() -> asyncio.AbstractEventLoop:
-    """Return a loop that callers can wake without losing an alarm's `TimeoutError`: asyncio drops any `OSError`."""
+    """Return a new event loop that other threads can wake without losing an exception from a signal handler.
+
+    `call_soon_threadsafe` wakes the loop by writing to a socket, and asyncio ignores any `OSError` during that write.
+    But `TimeoutError` is an `OSError`, so one that an alarm's handler raised at that moment would be lost. This
+    replaces asyncio's private method for the write.
+    """
     loop = asyncio.new_event_loop()
-    wakeup = getattr(loop, "_csock", None)
-    if wakeup is None:
-        return loop  # uvloop is woken in C, where no handler runs
+    wakeup_socket = getattr(loop, "_csock", None)
+    if wakeup_socket is None:
+        return loop  # uvloop has no such socket. It is woken in C, where no Python signal handler runs.
 
     def wake() -> None:
         try:
-            wakeup.send(b"\0")
+            wakeup_socket.send(b"\0")
         except OSError as error:
-            is_needless = isinstance(error, BlockingIOError | ConnectionError) or wakeup.fileno() < 0  # full or closed
-            if not is_needless:
+            is_full_or_closed = isinstance(error, BlockingIOError | ConnectionError) or wakeup_socket.fileno() < 0
+            if not is_full_or_closed:
                 raise
 
     vars(loop)["_write_to_self"] = wake
@@ -140,87 +171,115 @@ def _new_loop() -> asyncio.AbstractEventLoop:
 
 
 class Background:
-    """An event loop in a real thread that does not keep the process alive. Only that thread touches the clients.
+    """An event loop in a real thread that does not keep the process alive, and the clients on that loop.
+
+    Only that thread uses the clients. `client` and `keep` must be called on the loop, and the other public methods from
+    other threads.
 
     Attributes:
-        thread: the identity of that thread, as `threading` tells it.
-        brief_calls: how many blocks of `leaving_nothing` use it.
+        loop: the event loop.
+        thread: the id of the loop's thread, from `threading.get_ident`.
+        is_green: whether gevent had patched `threading` when this object was created.
+        brief_calls: how many blocks of `leaving_nothing` are using this object.
     """
 
     def __init__(self) -> None:
         self.is_green = has_green_threads()
         self.thread: int | None = None
         self._shared_by_target: dict[Target, _Shared] = {}
+        """The clients that new calls use. Other threads read this dict, so it is replaced instead of modified."""
         self._unclosed: set[_Shared] = set()
+        """All clients whose closing has not begun, including replaced clients that a call is still using."""
         self._closing: set[asyncio.Task[None]] = set()
         self._errors = ErrorLog()
         self._held_by_owner: dict[weakref.ref[Any], list[Any]] = {}
+        """The lists that were passed to `keep`, by a weak reference to their owner."""
         self._freed_owners: list[weakref.ref[Any]] = []
+        """The references whose owners were freed, in any thread, and whose lists the loop has yet to empty."""
         self.brief_calls = 0
+        # Remember which threads exist already, so that `end_if_unused` can wait for all later ones to end.
         self._is_ending, self._earlier_threads = False, set(sys._current_frames())
-        ready, made = held_lock(), list[Any]()
-        unpatched("start_new_thread")(self._work, (ready, made))
+        ready, loop_or_error = held_lock(), list[Any]()
+        unpatched("start_new_thread")(self._work, (ready, loop_or_error))
         ready.acquire()
-        if isinstance(made[0], Exception):
-            raise made[0]
-        self.loop: asyncio.AbstractEventLoop = made[0]
+        if isinstance(loop_or_error[0], Exception):
+            raise loop_or_error[0]
+        self.loop: asyncio.AbstractEventLoop = loop_or_error[0]
 
-    def _work(self, ready: Any, made: list[Any]) -> None:
+    def _work(self, ready: Any, loop_or_error: list[Any]) -> None:
         self.thread = threading.get_ident()
         try:
-            made.append(_new_loop())  # here, because under gevent a selector belongs to its thread
+            # Create the loop in this thread, because under gevent a selector belongs to the thread that created it.
+            loop_or_error.append(_new_loop())
         except Exception as error:  # noqa: BLE001 - it is raised in the caller
-            made.append(error)
+            loop_or_error.append(error)
             return
         finally:
             ready.release()
-        keep_ticking(made[0])
+        # Keep the loop's timers in real time, even if a test freezes the clock.
+        keep_ticking(loop_or_error[0])
         while not self._is_ending:
-            with suppress(SystemExit, KeyboardInterrupt):  # of a callback; the other callers need this loop
-                made[0].run_forever()
-        made[0].close()
+            # A callback may raise these, which stops the loop. Restart it, because other callers need it.
+            with suppress(SystemExit, KeyboardInterrupt):
+                loop_or_error[0].run_forever()
+        loop_or_error[0].close()
 
     @asynccontextmanager
     async def client(self, target: Target) -> AsyncIterator[Client]:
-        """Use the client of a target. That of any other target is closed as soon as nothing uses it."""
+        """Yield the client for a target, connecting first if needed. The client stays open during the block.
+
+        When a new client is created, the clients of other targets are closed, unless they are in use.
+        """
         shared = self._shared_by_target.get(target)
         if shared is None or not shared.is_usable:
             shared = _Shared(target, self._release)
             self._shared_by_target = {target: shared} | {
-                other: one for other, one in self._shared_by_target.items() if one.users and other != target
+                other_target: other_shared
+                for other_target, other_shared in self._shared_by_target.items()
+                if other_shared.users and other_target != target
             }
             self._close_unused()
             self._unclosed.add(shared)
         shared.users += 1
         try:
             if shared.direct is not None and shared.direct.new_handles is not None:
-                await shared.direct.new_handles.follow()  # this call may delete their runs
+                # This call may delete runs, so the handles of recent starts must first begin to follow theirs.
+                await shared.direct.new_handles.follow()
+            # The shield keeps a cancelled call from cancelling the connection that other calls wait for.
             yield shared.opening.result() if shared.opening.done() else await asyncio.shield(shared.opening)
         finally:
             shared.users -= 1
             self._close_unused()
 
     def direct(self, target: Target) -> Direct | None:
-        """Return the way to an open database that the calling thread can take by itself, if there is one."""
+        """Return the fast path that bypasses the loop for a target, or None if the caller must go through the loop."""
         shared = self._shared_by_target.get(target)
         return None if shared is None or is_greenlet() or self.is_own_thread() else shared.direct
 
     def is_own_thread(self) -> bool:
-        """Return whether calls depend on the calling thread, as in a finalizer or a log handler that runs there."""
-        here = threading.get_ident()
+        """Return whether the calling thread is the loop's or the one that commits direct starts.
+
+        A finalizer or a log handler may run in these threads. A blocking call there would wait for itself.
+        """
+        calling_thread = threading.get_ident()
         for shared in self._shared_by_target.values():
-            if shared.direct is not None and shared.direct.thread == here:
+            if shared.direct is not None and shared.direct.thread == calling_thread:
                 return True
-        return here == self.thread
+        return calling_thread == self.thread
 
     def keep(self, held: list[Any], owner: object) -> None:
-        """As `Route.keep`, but without a finalizer, in which Python would drop the exception of a signal handler."""
+        """Empty the list `held` on the loop after `owner` has been freed, like `Route.keep`.
+
+        This uses no finalizer, because Python drops an exception that a signal handler raises inside one. The callback
+        of the weak reference is `list.append`, which runs no Python code, and the loop polls that list.
+        """
         if not self._held_by_owner:
             self.loop.call_later(_RELEASE_EVERY_S, self._release_regularly, context=Context())
         self._held_by_owner[weakref.ref(owner, self._freed_owners.append)] = held
         self._release()
 
     def _release(self) -> None:
+        """Empty the lists of all owners that have been freed."""
         while self._freed_owners:
             self._held_by_owner.pop(self._freed_owners.pop()).clear()
 
@@ -230,6 +289,7 @@ class Background:
             self.loop.call_later(_RELEASE_EVERY_S, self._release_regularly)
 
     def _close_unused(self) -> None:
+        """Begin to close each client that new calls no longer get, and that no call is using."""
         for shared in self._unclosed.difference(self._shared_by_target.values()):
             if not shared.users:
                 self._close_later(shared)
@@ -242,17 +302,20 @@ class Background:
 
     async def _close(self, shared: _Shared) -> None:
         await asyncio.wait([shared.opening])
-        if shared.opening.exception() is None:  # else its callers have got the error
+        # If connecting failed, there is nothing to close, and the callers have already received the error.
+        if shared.opening.exception() is None:
             with self._errors.guard("cannot close the blocking client"):
                 await shared.opening.result().close()
 
     def close(self, only: Target | None = None) -> None:
-        """Close the clients, or `only` those of one target. A later call connects again."""
+        """Close all clients, or those of the target `only`, and wait for that. A later call connects again."""
         closed = held_lock()
 
         async def close_all() -> None:
             chosen = [shared for shared in self._unclosed if only in (None, shared.target)]
-            self._shared_by_target = {key: one for key, one in self._shared_by_target.items() if one not in chosen}
+            self._shared_by_target = {
+                target: shared for target, shared in self._shared_by_target.items() if shared not in chosen
+            }
             for shared in chosen:
                 self._close_later(shared)
             await asyncio.gather(*self._closing)
@@ -262,23 +325,31 @@ class Background:
         closed.acquire(timeout=_CLOSE_S)
 
     def end_if_unused(self) -> bool:
-        """Close the clients and wait for the end of all their threads, unless a call or a stream needs them."""
-        if self.brief_calls or any(one.users for one in list(self._unclosed)):
+        """Close the clients and wait for all their threads to end, unless a call or a stream is using them.
+
+        Returns whether this object has ended, after which it cannot be used again.
+        """
+        if self.brief_calls or any(shared.users for shared in list(self._unclosed)):
             return False
         self.close()
         self._is_ending = True
         self.loop.call_soon_threadsafe(self.loop.stop)
-        until, never = monotonic_s() + _CLOSE_S, held_lock()
-        while not self._earlier_threads.issuperset(sys._current_frames()) and monotonic_s() < until:
-            never.acquire(timeout=0.001)
+        deadline, never_released = monotonic_s() + _CLOSE_S, held_lock()
+        while not self._earlier_threads.issuperset(sys._current_frames()) and monotonic_s() < deadline:
+            # This is a sleep that gevent cannot turn into a switch to another greenlet.
+            never_released.acquire(timeout=0.001)
         return True
 
     def pause(self) -> Any:
-        """Stop the loop while it holds no lock of SQLite or of an import. Release the returned lock to resume it."""
+        """Pause the loop for a fork, at a moment when it holds no lock of SQLite or of an import.
+
+        Returns a lock that the caller must release to resume the loop.
+        """
         paused, resumed = held_lock(), held_lock()
 
         def stop_when_idle() -> None:
-            if resumed.locked() and (self._closing or any(one.is_in_sqlite for one in self._unclosed)):
+            # If `resumed` was already released, the caller has given up waiting, so stop checking.
+            if resumed.locked() and (self._closing or any(shared.is_in_sqlite for shared in self._unclosed)):
                 self.loop.call_later(0.001, stop_when_idle)
             else:
                 paused.release()
@@ -290,7 +361,10 @@ class Background:
         return resumed
 
     def halt(self) -> None:
-        """Stop the thread for good between two callbacks of the loop, where it is in none of gevent's greenlets."""
+        """Block the thread forever, between two callbacks of the loop, where it is in none of gevent's greenlets.
+
+        `_ExitHook` explains why.
+        """
         halted = held_lock()
 
         def wait_forever() -> None:
@@ -302,17 +376,24 @@ class Background:
 
 
 _starting = unpatched("RLock")()
+"""Held while a `Background` is created or ended, and during a fork."""
 _backgrounds: list[Background] = []
-"""The current one is the last. There is a second one if gevent patches the process after its first call."""
+"""The backgrounds of this process, with the current one last.
+
+There is a second one only if gevent has patched the process after its first blocking call.
+"""
 _inherited: list[Background] = []
-"""Those of the parent process. Closing them, or freeing them, would close the parent's connections."""
+"""The backgrounds of the parent process. Closing or freeing them would close the parent's connections."""
 _paused: list[Any] = []
+"""During a fork, the locks that resume the paused loops."""
 
 
 def background() -> Background:
-    """Return the background of this process, which the first call starts."""
+    """Return the `Background` of this process, and start one if there is none."""
     if current.before_connect is not None:
+        # A step process sets this hook while it imports a module, which must not start the program's runs again.
         current.before_connect()
+    # C code can fork without calling Python's hooks. If that has happened, this calls `_after_fork_in_child`.
     notice_fork()
     if not _backgrounds or _backgrounds[-1].is_green != has_green_threads():
         with _starting:
@@ -323,30 +404,35 @@ def background() -> Background:
 
 @contextmanager
 def leaving_nothing() -> Iterator[Background]:
-    """Use the background, and end it afterwards: a child could inherit the GIL from any thread that is left."""
+    """Yield the `Background`, and end its threads afterwards unless another call is using it.
+
+    This is for uWSGI's master process, which forks without Python's hooks and without holding the GIL. If any thread
+    were left running, a child could inherit the GIL in a locked state.
+    """
     with _starting:
-        own = background()
-        own.brief_calls += 1
+        instance = background()
+        instance.brief_calls += 1
     try:
-        yield own
+        yield instance
     finally:
         with _starting:
-            own.brief_calls -= 1
-            if own.end_if_unused():
-                _backgrounds.remove(own)
+            instance.brief_calls -= 1
+            if instance.end_if_unused():
+                _backgrounds.remove(instance)
 
 
 def close_clients(only: Target | None = None) -> None:
-    """Close the connections of this process's blocking calls, or `only` those to one target."""
+    """Close the clients that this process keeps for blocking calls, or those of the target `only`."""
     notice_fork()
-    for one in _backgrounds:
-        one.close(only)
+    for instance in _backgrounds:
+        instance.close(only)
 
 
 class _ExitHook:
-    """Closes the clients at exit. Under gevent it also halts their threads, once no `atexit` function can need them.
+    """Closes the clients at exit. Under gevent it also halts their threads, after all `atexit` functions have run.
 
-    Python kills a thread that still runs after that, and killing one inside a greenlet corrupts the heap.
+    Python kills a thread that is still running after that point, and killing a thread inside a greenlet corrupts the
+    heap.
     """
 
     _must_halt = False
@@ -356,14 +442,15 @@ class _ExitHook:
         close_clients()
 
     def __del__(self) -> None:
-        # `atexit` frees its functions when it has called them all, including those registered before this one.
+        # `atexit` frees its functions only after it has called them all. So this runs even after the functions that
+        # were registered earlier, which may still make blocking calls.
         while self._must_halt and _backgrounds:
             _backgrounds.pop().halt()
 
 
 def _before_fork() -> None:
     _starting.acquire()
-    _paused.extend(one.pause() for one in _backgrounds)
+    _paused.extend(instance.pause() for instance in _backgrounds)
 
 
 def _after_fork_in_parent() -> None:
@@ -379,7 +466,8 @@ def _after_fork_in_child() -> None:
     _starting._at_fork_reinit()
 
 
-# The last hook is called first. The modules imported above take locks before a fork, which the loop may still need.
+# Before a fork, Python calls the hooks in reverse order of registration. `_engine.signals` and `_sqlite.locks` are
+# imported above so that their hooks run after this one: they take locks that the loop may need until it has paused.
 at_fork(before=_before_fork, after_in_parent=_after_fork_in_parent)
 after_any_fork(_after_fork_in_child)
 atexit.register(_ExitHook())

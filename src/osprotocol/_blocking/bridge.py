@@ -1,4 +1,9 @@
-"""What the Celery bridge reads for monitors, beyond the public client."""
+"""Provides the queries that the Celery bridge needs beyond the public client.
+
+The package `celery` may not import the engine, so it calls these functions instead. Most serve Celery's monitoring
+calls, and run a query of `_engine/views/celery_monitoring.py` through the blocking client's connection. All functions
+block, except `input_of`.
+"""
 
 from __future__ import annotations
 
@@ -38,18 +43,18 @@ T = TypeVar("T")
 
 
 def has_address() -> bool:
-    """Return whether this process was told which database to use."""
+    """Return whether a database is configured for this process, so that it does not fall back to the nearest file."""
     return bool(default_address())
 
 
 def check_system() -> None:
-    """Check that a worker could execute what this process sends. A server's workers are on another system.
+    """Check that the bridge's workers can run on this operating system, unless the runs go to a server.
 
     Raises:
-        UnsupportedPlatformError: none could.
+        UnsupportedPlatformError: the system is not POSIX, so no worker could execute what this process sends.
     """
-    known = connected()
-    address = known.target.url if known and known.target else default_address()
+    connected_client = connected()
+    address = connected_client.target.url if connected_client and connected_client.target else default_address()
     if not is_server(address or ""):
         check_posix("the Celery bridge")
 
@@ -60,28 +65,34 @@ def worker_records() -> dict[str, WorkerRecord]:
 
 
 def executing_runs(worker_id: str, label: str) -> list[ExecutingRun]:
-    """Return what `read_executing` does, also with large arguments."""
+    """Return the runs that a worker is executing and that have a label named `label`, each with its full arguments."""
     runs = []
     for run in _read(lambda reader, _: read_executing(reader, worker_id, label)):
-        with suppress(RunNotFoundError):  # it has ended and was deleted meanwhile
+        with suppress(RunNotFoundError):  # The run may have ended and been deleted meanwhile.
+            # The query leaves the arguments empty if they are stored as a large value, which needs a separate read.
             arguments = run.arguments or current_route(is_detached=True).call(partial(input_of, run_id=run.id))
             runs.append(run._replace(arguments=arguments))
     return runs
 
 
 def waiting_runs(queue: str) -> dict[str, int]:
-    """Return what `count_waiting` does now."""
+    """Return how many runs are due in a queue but not executing, by workflow name."""
     return _read(lambda reader, now: count_waiting(reader, queue, now))
 
 
 async def input_of(client: Client, run_id: str) -> Any:
-    """Return the arguments of a run by their names."""
+    """Return the arguments of a run by parameter name, even if they are stored as a large value."""
     run = await client.get(run_id)
-    created = await anext(run.events())
-    return await run.read_value(created.large) if created.large else created.data["input"]
+    start_event = await anext(run.events())
+    return await run.read_value(start_event.large) if start_event.large else start_event.data["input"]
 
 
 def _read(query: Callable[[Reader, int], T]) -> T:
+    """Call ``query(reader, now)`` on the database, outside any transaction of the caller, and return its result.
+
+    Raises:
+        NotSupportedError: the client is connected to a server instead of a database.
+    """
     from osprotocol._engine.engine import EmbeddedEngine
 
     async def read(client: Client) -> T:

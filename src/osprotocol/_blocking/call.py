@@ -1,4 +1,9 @@
-"""`BlockingCall`: one coroutine that runs on an event loop while a thread or greenlet waits for it."""
+"""Runs one coroutine on the event loop of another thread, while the calling thread or greenlet waits for it.
+
+The routes in `routes.py` create a `BlockingCall` for each call. It does more than `asyncio.run_coroutine_threadsafe`:
+it notices a loop that is blocked or closed, cancels the coroutine if the caller is interrupted, and lets other
+greenlets run under gevent. The coroutine can also send jobs back to the waiting thread, for code that must run there.
+"""
 
 from __future__ import annotations
 
@@ -26,22 +31,29 @@ from osprotocol.workflow import running
 T = TypeVar("T")
 
 PASSED_ON: Final[tuple[ContextVar[Any], ...]] = (running, callback_starters, given_run_id, acting, current_prompt)
-"""The only variables of the caller that a call sees. They say who starts a run, and which prompt is answered."""
+"""The only context variables of the caller that a call sees. They say who starts a run, and which prompt is
+answered."""
 _CHECK_EVERY_S: Final = 1.0
+"""How often a waiting caller checks whether the loop is blocked or closed."""
 
 
 class LoopBlockedError(Exception):
-    """The loop has not begun a call in time, and will not execute it any more."""
+    """The loop has not begun a call in time. The call was withdrawn, so it will never be executed."""
 
 
 class BlockingCall(Generic[T]):
-    """Runs `function` on `loop`. Create it in the thread or greenlet that waits.
+    """One call of an async function on another thread's loop. Create it in the caller, and then call `wait` once.
 
     Args:
-        loop: runs in another thread.
-        function: returns the awaitable.
-        variables: the context of the call, which is copied.
-        keeps_thread: asked in a greenlet: whether the other greenlets must not run while it waits.
+        loop: the event loop, which runs in another thread.
+        function: returns the awaitable. It is called on the loop.
+        variables: the context in which the function runs. It is copied, and gets the caller's values of `PASSED_ON` and
+            the caller's trace context.
+        keeps_thread: called only if the caller is a greenlet. If it returns True, the wait blocks the whole thread, so
+            that no other greenlet runs.
+
+    Attributes:
+        task: the task that executes the function, or None before it begins and after it ends.
     """
 
     def __init__(
@@ -57,26 +69,33 @@ class BlockingCall(Generic[T]):
         for variable in PASSED_ON:
             self._variables.run(variable.set, variable.get())
         self._variables.run(given_context.set, caller_context() or "")
-        switches = is_greenlet() and not (keeps_thread is not None and keeps_thread())
-        self._wakeup = _GreenletWakeup() if switches else _ThreadWakeup()
-        self._ticket = [True]  # taken by the loop to begin, or by the caller to withdraw
+        yields_to_greenlets = is_greenlet() and not (keeps_thread is not None and keeps_thread())
+        self._wakeup = _GreenletWakeup() if yields_to_greenlets else _ThreadWakeup()
+        # The loop takes this ticket to begin the call, or the caller takes it to withdraw the call. `list.pop` is
+        # atomic, so only one of them succeeds.
+        self._ticket = [True]
         self._jobs: deque[Callable[[], None]] = deque()
+        """The functions that `run` has queued for the caller's thread."""
         self._outcome: list[tuple[Any, BaseException | None]] = []
+        """Empty until the call has ended. Then it holds the pair ``(result, error)``."""
         self.task: asyncio.Task[None] | None = None
 
     # ------------------------------------------------------------ in the caller's thread
 
-    def wait(self, patience_s: float | None = None) -> T:
-        """Return the result, and execute the jobs of `run` meanwhile. An interrupt cancels the call.
+    def wait(self, begin_timeout_s: float | None = None) -> T:
+        """Start the call and return its result, executing the jobs of `run` meanwhile.
+
+        An exception in the waiting thread, such as `KeyboardInterrupt`, cancels the call.
 
         Raises:
-            LoopBlockedError: the loop has not begun the call within `patience_s`.
+            LoopBlockedError: the loop has not begun the call within `begin_timeout_s`. With None there is no limit. A
+                call that has begun may take any time.
             EngineClosedError: the loop has ended.
         """
         try:
             if not call_soon(self._loop, self._begin, self._variables):
                 raise EngineClosedError()
-            self._serve(patience_s)
+            self._serve(begin_timeout_s)
         except BaseException:
             if not self._take_ticket():
                 call_soon(self._loop, self._cancel)
@@ -86,24 +105,25 @@ class BlockingCall(Generic[T]):
             try:
                 raise error
             finally:
-                del error  # its traceback has this frame
+                del error  # The error's traceback refers to this frame, so the variable would create a reference cycle.
         result: T = value
         return result
 
-    def _serve(self, patience_s: float | None) -> None:
+    def _serve(self, begin_timeout_s: float | None) -> None:
         waited_s = 0.0
         while not self._outcome:
             if self._jobs:
                 self._jobs.popleft()()
             elif not self._wakeup.wait(_CHECK_EVERY_S) and not self._outcome:
-                if patience_s is not None and not debugger.is_stopped():
+                if begin_timeout_s is not None and not debugger.is_stopped():
                     waited_s += _CHECK_EVERY_S
-                if patience_s is not None and waited_s >= patience_s and self._take_ticket():
+                if begin_timeout_s is not None and waited_s >= begin_timeout_s and self._take_ticket():
                     raise LoopBlockedError()
                 if self._loop.is_closed():
                     raise EngineClosedError()
 
     def _take_ticket(self) -> bool:
+        """Return True to the first caller only, which thereby decides whether the call begins or is withdrawn."""
         try:
             return self._ticket.pop()
         except IndexError:
@@ -121,6 +141,7 @@ class BlockingCall(Generic[T]):
             self.task.cancel()
 
     async def _execute(self) -> None:
+        # Code on the loop finds this object through `_client/caller.py`, in order to call `run`.
         token = current_caller.set(self)
         try:
             self._outcome.append((await self._function(), None))
@@ -130,11 +151,14 @@ class BlockingCall(Generic[T]):
             current_caller.reset(token)
 
     def _end(self, task: asyncio.Task[None]) -> None:
+        """Wake the caller. If the task was cancelled or raised a `BaseException`, first record that as the outcome."""
         error = EngineClosedError() if task.cancelled() else task.exception()
         if error is not None:
             self._outcome.append((None, error))
         self.task = None
-        del self._function  # tasks that the call has left behind must not keep its arguments alive
+        # Tasks that the call has started refer to this object through `current_caller`. They must not keep the call's
+        # arguments alive.
+        del self._function
         self._wakeup.set()
 
     async def run(self, function: Callable[[], Any]) -> Any:
@@ -151,7 +175,8 @@ class BlockingCall(Generic[T]):
                     outcome, is_error = function(), False
                 except Exception as error:  # noqa: BLE001 - it is raised on the loop
                     outcome, is_error = error, True
-                call_soon(self._loop, partial(settle, outcome, is_error))  # the caller notices a closed loop next
+                # If the loop is closed, `_serve` notices that next.
+                call_soon(self._loop, partial(settle, outcome, is_error))
 
         self._jobs.append(job)
         self._wakeup.set()
@@ -168,29 +193,35 @@ def call_soon(loop: asyncio.AbstractEventLoop, function: Callable[[], None], var
     except RuntimeError:
         if loop.is_closed():
             return False
-        raise  # from a signal handler
+        raise  # The loop is open, so the error came from a signal handler.
     return True
 
 
-def reject_own_loop(thread: int | None, whose: str) -> None:
-    """Reject a call from the thread of the loop that would have to execute it."""
+def reject_own_loop(thread: int | None, client_description: str) -> None:
+    """Raise `BlockingCallError` if the caller is in `thread`, whose loop would have to execute the call.
+
+    Such a call would wait forever. `client_description` names the owner of the loop in the error message.
+    """
     if threading.get_ident() == thread:
-        raise BlockingCallError(f"on the event loop of {whose}", "use the async client here, or asyncio.to_thread(...)")
+        raise BlockingCallError(
+            f"on the event loop of {client_description}", "use the async client here, or asyncio.to_thread(...)"
+        )
 
 
 def has_green_threads() -> bool:
-    """Whether gevent has replaced threads with greenlets."""
+    """Return whether gevent has replaced threads with greenlets."""
     monkey = sys.modules.get("gevent.monkey")
     return monkey is not None and bool(monkey.is_module_patched("threading"))
 
 
 def is_greenlet() -> bool:
+    """Return whether the caller runs under gevent, so that other greenlets should run while it waits."""
     gevent = sys.modules.get("gevent")
     return gevent is not None and (has_green_threads() or isinstance(gevent.getcurrent(), gevent.Greenlet))
 
 
 class _ThreadWakeup:
-    """Wakes the thread that waits. Only the loop sets it."""
+    """An event that the loop sets to wake the waiting thread. A successful `wait` resets it."""
 
     def __init__(self) -> None:
         self._lock = held_lock()
@@ -204,7 +235,7 @@ class _ThreadWakeup:
 
 
 class _GreenletWakeup:
-    """Wakes a greenlet from another thread. The other greenlets run while it waits."""
+    """An event that the loop's thread sets to wake a waiting greenlet. Other greenlets run during `wait`."""
 
     def __init__(self) -> None:
         from gevent import get_hub

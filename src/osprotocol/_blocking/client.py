@@ -1,4 +1,10 @@
-"""`BlockingClient`: `Client` for code without an event loop."""
+"""The blocking counterparts of `Client` and `Run`.
+
+`BlockingClient` inherits most of its methods from `ClientMirror`, which forwards them to an async client (see
+`mirror.py`). Only the methods that create runs are written out here, because they must read their arguments in the
+caller's thread and follow the caller's transaction. They do so inside `no_fork`, since the first use of a workflow
+imports modules and builds types.
+"""
 
 from __future__ import annotations
 
@@ -33,12 +39,14 @@ class BlockingClient(ClientMirror):
 
     @property
     def _route(self) -> Route:
+        """The route for a call that is made now. It is chosen anew each time, since clients may connect and close."""
         return current_route(is_detached=self._is_detached)
 
     async def _source(self, client: Client) -> Client:
         return client
 
-    # Arguments are read in the caller's thread: they may be lazy, like a queryset, or belong to its request.
+    # These methods read their arguments in the caller's thread. An argument may be lazy, like a queryset, or belong to
+    # the caller's web request.
 
     def create_run(self, workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> BlockingRun[R]:
         """Create a run without starting it. Start it with ``run.start()``, or pass it to `schedule`."""
@@ -62,7 +70,9 @@ class BlockingClient(ClientMirror):
         return as_given(runs, [handle.id for handle in self._store(runs, is_many=True)]) if runs else []
 
     def _store(self, runs: list[Run[Any]], *, is_many: bool) -> starts.Handles:
+        """Store runs of one workflow, and return their handles. `is_many` says that they come from `start_many`."""
         options = with_caller_labels(runs[0].workflow, runs[0].options)
+        # `starts.store` is a hook that the Django app replaces to follow ``atomic()``. A detached client bypasses it.
         store = starts.Starts.store if self._is_detached else starts.store
         return store(starts.Starts(self._route.for_start(), runs, options, is_many))
 
@@ -85,7 +95,7 @@ class BlockingClient(ClientMirror):
 
 
 class DetachedClient(BlockingClient):
-    """The client of ``blocking(detached=True)``."""
+    """The client of ``blocking(detached=True)``, which uses its own connection and ignores the caller's transaction."""
 
     _is_detached = True
 

@@ -1,6 +1,9 @@
-"""`Direct`: starts runs without the event loop, and on PostgreSQL also reads quick results.
+"""The fast path of the blocking client, which starts a run without going through the event loop.
 
-The way through the event loop and the writer takes longer than the commit. All but the plain case goes that way.
+Handing a start to the loop and then to the engine's writer takes longer than the commit itself. So `Starts.store` in
+`starts.py` first tries `Direct.start`, which handles the simple case and declines all others. On PostgreSQL,
+`BlockingExecution.result` also waits for a quick result in the caller's thread, through `Started.wait_briefly`.
+Whenever this module declines or gives up, the call takes the ordinary path.
 """
 
 from __future__ import annotations
@@ -39,11 +42,20 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 _QUICK_S: Final = 1.0
+"""The longest time that the fast path waits for a result or for a read."""
 _ON_ITS_WAY: Final = ("run.started", "run.claimed", "step.completed")
+"""The event types after which a run may still complete quickly. Any other event ends the brief wait."""
 
 
 class Started:
-    """A run that `Direct` has started or found. PostgreSQL signals the changes of a new one while this lives."""
+    """A run that `Direct` has started, or has found under the start's idempotency key.
+
+    For a new run on PostgreSQL, the store signals each change to this object until it is freed or has waited once.
+
+    Attributes:
+        id: the run's id.
+        result: the run's result as stored text, if `wait_briefly` has seen the run complete; otherwise None.
+    """
 
     def __init__(self, store: Store, state: RunState, is_new: bool) -> None:
         self.id = state.id
@@ -51,46 +63,61 @@ class Started:
         self._store, self._state = store, state
         self._changed = CallerWakeup() if is_new and not store.is_local else None
         if self._changed is not None:
-            # A callback written in Python, as that of a weak dictionary, would drop a signal handler's exception.
+            # The callback removes the entry when the wakeup is freed. It is a `partial` of a built-in method, because a
+            # callback written in Python, like that of a weak dictionary, would drop an exception from a signal handler.
             signal_by_run = cast("PostgresStore", store).signal_by_run
             signal_by_run[state.key] = weakref.ref(self._changed, partial(signal_by_run.pop, state.key))
 
     async def attach(self, engine: Any, workflow: Workflow[..., T] | None) -> Execution[T] | None:
-        """On the loop: return a handle that follows the run; None if the engine is not the one that started it."""
+        """Return an async handle that follows the run, or None if `engine` is not the engine that started it.
+
+        Call this on the event loop. The handle begins with the state known here, so it works even if the run has since
+        been deleted.
+        """
         if getattr(engine, "store", None) is not self._store:
             return None
         execution = Execution(engine, workflow)
         execution._begin(StoredUpdate(self._store.loop_reader, self._state))
         if not self._state.is_final:
             engine.router.watch(self._state.key, execution._on_update)
-        deleted = (RunNotFoundError,) if self._state.is_final else ()
-        with suppress(TimeoutError, StoreError, *deleted):  # like any handle, it then shows what it knew last
+        errors_if_deleted = (RunNotFoundError,) if self._state.is_final else ()
+        # If the refresh fails, the handle shows the last known state, like any other handle. The run being deleted is
+        # tolerated only if its final state is known.
+        with suppress(TimeoutError, StoreError, *errors_if_deleted):
             async with asyncio.timeout(_QUICK_S):
                 await execution.refresh()
         return execution
 
     def wait_briefly(self, timeout_s: float | None) -> None:
-        """Set `result` if the run soon completes with a small one. Only the first call waits."""
+        """Wait up to `_QUICK_S` seconds, or `timeout_s` if that is less, and set `result` if the run completes.
+
+        Only the first call waits, and only for a new run on PostgreSQL. A result that is stored as a large value is not
+        read.
+        """
         store = cast("PostgresStore", self._store)
-        until = monotonic_s() + min(_QUICK_S, _QUICK_S if timeout_s is None else timeout_s)
+        deadline = monotonic_s() + min(_QUICK_S, _QUICK_S if timeout_s is None else timeout_s)
         changed, self._changed = self._changed, None
         if changed is None:
             return
+        # The store's listener for notifications rests while nothing needs it, and `follow` keeps it awake.
         if store.is_resting:
-            changed.set()  # it may have ended long ago, and then nothing needs to listen
+            changed.set()  # Read once before waking the listener, since the run may have ended long ago.
         else:
             store.follow()
-        while changed.wait(until - monotonic_s()):
+        while changed.wait(deadline - monotonic_s()):
+            # The event is None if no connection is idle or the read fails.
             event = store.with_idle_connection(partial(store.read_last_event, self._state.key, _QUICK_S))
             if event is not None and event.status is RunStatus.COMPLETED and not large_value_in(event.value or ""):
                 self._state = self._state.replace(status=event.status, ended_at=event.at, ready_at=None)
                 self.result = event.value
-            if event is None or event.type not in _ON_ITS_WAY or monotonic_s() > until:
+            if event is None or event.type not in _ON_ITS_WAY or monotonic_s() > deadline:
                 return
             store.follow()
 
 
 class _Start(Operation):
+    """The store operation that creates one run. Its result is a `Started`."""
+
     force_sync = True
 
     def __init__(self, store: Store, workflow: Workflow[..., Any], start: Start) -> None:
@@ -101,11 +128,14 @@ class _Start(Operation):
 
 
 class Direct:
-    """Serves one thread at a time. Others share a commit of the writer meanwhile.
+    """Commits starts in the caller's thread, for one caller at a time.
+
+    Callers that arrive meanwhile take the ordinary path, where they share a commit of the engine's writer. This class
+    is for PostgreSQL; SQLite uses `SqliteDirect`.
 
     Attributes:
-        thread: the identity of the thread that commits for its callers, if another one has.
-        new_handles: takes the handles of its starts, if they must follow their runs before they are used.
+        thread: the id of the thread that commits on behalf of the callers, or None if no other thread has done so.
+        new_handles: the queue to which the caller must add the handle of each start. None on PostgreSQL.
     """
 
     def __init__(self, engine: EmbeddedEngine) -> None:
@@ -117,11 +147,13 @@ class Direct:
 
     def start(self, workflow: Workflow[..., Any], data: bytes, options: RunOptions) -> Started | None:
         """Store a run. Return None, with nothing stored, if the start has to go through the event loop."""
-        engine, default = self._engine, workflow.options
-        needs_loop = options.has_functions or default.has_functions or current_tracer() or acting.get()
-        may_wait = options.limit or default.limit or options.connection is not None
+        engine, declared_options = self._engine, workflow.options
+        # Callbacks, tracing and an explicit actor are handled only on the loop.
+        needs_loop = options.has_functions or declared_options.has_functions or current_tracer() or acting.get()
+        may_wait = options.limit or declared_options.limit or options.connection is not None
         if needs_loop or may_wait or len(data) > LARGE_BYTES:
             return None
+        # If another commit is under way, it is better to share the writer's next commit.
         if not engine.writer.is_idle or self._lock.locked():
             return None
         with self._lock:
@@ -135,16 +167,21 @@ class Direct:
         return started
 
     def _commit(self, operation: Operation) -> bool:
-        """Give the operation its outcome. Return False if it was not tried."""
+        """Commit the operation, which sets its `result` or `error`. Return False if it was not tried."""
         self._store.commit_alone(operation)
         return True
 
 
 class SqliteDirect(Direct):
-    """Commits on the writer's thread, where no signal handler can interrupt the holder of the file's write lock.
+    """Commits starts on the writer's thread, while the caller waits.
+
+    Python runs signal handlers in the main thread, where one could interrupt a commit that holds the file's write lock.
+    That cannot happen on the writer's thread.
 
     Args:
-        is_current: returns False once the file was deleted or replaced. The way through the loop then connects again.
+        engine: the engine whose store gets the runs.
+        new_handles: makes the handles of the starts follow their runs.
+        is_current: returns False once the file was deleted or replaced. The ordinary path then connects again.
     """
 
     def __init__(self, engine: EmbeddedEngine, new_handles: NewHandles, is_current: Callable[[], bool]) -> None:

@@ -1,7 +1,9 @@
-"""`no_fork`: makes a fork wait for the parts of blocking calls that run in their callers' threads.
+"""Makes a fork wait for the parts of blocking calls that run in their callers' threads.
 
-They import modules and build types at first use. A child that is forked meanwhile would inherit the locks for that
-without the thread that releases them.
+Those parts import modules and build types at first use. A child that is forked meanwhile would inherit the locks for
+that work, but not the thread that releases them, and would deadlock. So they run inside `no_fork`, which acts like the
+read side of a read-write lock whose writer is the fork. The module also provides locks that work between real threads
+under gevent.
 """
 
 from __future__ import annotations
@@ -14,8 +16,10 @@ from typing import Any, Final
 from osprotocol._foundation.platform import at_fork
 
 _LOOK_S: Final = 0.001
+"""How often a waiting fork checks whether the other threads have left their blocks."""
 _LOOKS: Final = 10_000
-"""Then the fork proceeds: the block may be reading a lazy argument that waits for the forking thread."""
+"""After this many checks, the fork proceeds anyway: a block may be reading a lazy argument that waits for the forking
+thread."""
 
 
 def unpatched(name: str) -> Any:
@@ -33,7 +37,9 @@ def held_lock() -> Any:
 
 _real_thread = unpatched("get_ident")
 _entrance = unpatched("RLock")()
+"""A fork holds this lock, so that no thread can enter a new block while the fork waits or runs."""
 _thread_by_block: dict[object, int] = {}
+"""The thread of each open `no_fork` block. Readers copy the dict, because other threads change it."""
 
 
 @contextmanager
@@ -41,8 +47,9 @@ def no_fork() -> Iterator[None]:
     """Let no other thread fork during the block. Any number of threads may be in such a block."""
     thread = _real_thread()
     block = object()
-    try:  # from here, because a signal handler may raise at any point
-        if thread in _thread_by_block.copy().values():  # a fork that holds the entrance is waiting for this thread
+    try:  # Register inside the `try`, because a signal handler may raise at any point.
+        # A nested block must not wait for the lock, since a fork may be holding it while it waits for the outer block.
+        if thread in _thread_by_block.copy().values():
             _thread_by_block[block] = thread
         else:
             with _entrance:
@@ -53,15 +60,18 @@ def no_fork() -> Iterator[None]:
 
 
 def _before_fork() -> None:
+    """Keep new blocks from beginning, and wait until no other thread is in a block."""
     _entrance.acquire()
-    own, never = {_real_thread()}, held_lock()
+    forking_thread, never_released = {_real_thread()}, held_lock()
     for _ in range(_LOOKS):
-        if own.issuperset(_thread_by_block.copy().values()):
+        if forking_thread.issuperset(_thread_by_block.copy().values()):
             return
-        never.acquire(timeout=_LOOK_S)
+        # This is a sleep that gevent cannot turn into a switch to another greenlet.
+        never_released.acquire(timeout=_LOOK_S)
 
 
 def _after_fork_in_child() -> None:
+    """Reset the lock, and forget the blocks of the threads that do not exist in the child."""
     _entrance._at_fork_reinit()
     for block, thread in _thread_by_block.copy().items():
         if thread != _real_thread():

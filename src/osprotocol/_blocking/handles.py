@@ -1,4 +1,9 @@
-"""What the blocking client returns: handles to runs and schedules, requests, and listings."""
+"""The objects that the blocking client returns: handles to runs and schedules, requests, and listings.
+
+Each handle is a mirror (see `mirror.py`): it inherits methods that forward to an async object, and defines `_source` to
+supply that object on the event loop. A route (see `routes.py`) leads to the client and its loop. The client behind a
+route can change, after a fork or a close, so each `_source` rebuilds its object if that belongs to another engine.
+"""
 
 from __future__ import annotations
 
@@ -43,18 +48,27 @@ class BlockingExecution(ExecutionMirror[R_co]):
         self._id = run_id
         self._workflow = workflow
         self._is_committed = False
+        """Whether the run is known to have been stored. If so, a missing run was deleted; if not, it is still
+        uncommitted."""
         self._started: tuple[Direct, Started] | None = None
+        """Set by `starts.py` if the fast path in `direct.py` has started the run: the starter, and what it returned."""
         self._error: Exception | None = None
+        """Set by `django/transactions.py` if a start that waited for a commit has failed. Using the handle then raises
+        it."""
         self._held: list[Execution[R_co]] = []
+        """The async handle, once there is one. It is in a list so that the loop can drop it after this object is
+        freed."""
 
     @staticmethod
     def _of(execution: Execution[T], route: Route) -> BlockingExecution[T]:
+        """Return a blocking handle for an async handle. Call this on the loop."""
         handle: BlockingExecution[T] = BlockingExecution(route, execution.id, execution._workflow)
         if execution._is_committed:
             handle._hold(execution)
         return handle
 
     def _hold(self, execution: Execution[Any]) -> None:
+        """Make `execution` the async handle behind this object. Call this on the loop."""
         self._held.clear()
         self._held, self._is_committed = [execution], True
         self._way.keep(self._held, self)
@@ -64,19 +78,24 @@ class BlockingExecution(ExecutionMirror[R_co]):
         return self._way
 
     async def _source(self, client: Client) -> Execution[R_co]:
+        """Return the async handle for the run, and create it first if there is none for this client."""
         if self._error is not None:
             raise self._error
         try:
             if self._started is not None and not self._held:
                 attached = await self._started[1].attach(engine_of(client), self._workflow)
+                # Check `_held` again, since another call may have set it during the await.
                 if attached is not None and not self._held:
                     self._hold(attached)
-            if not self._held or engine_of(self._held[0]) is not engine_of(client):  # after a commit, a fork or a close
-                found = client.get(self._id) if self._workflow is None else client.get(self._id, self._workflow)
-                self._hold(await found)
+            # There is no async handle yet, as after a start in a transaction, or it belongs to a client from before a
+            # fork or a close.
+            if not self._held or engine_of(self._held[0]) is not engine_of(client):
+                lookup = client.get(self._id) if self._workflow is None else client.get(self._id, self._workflow)
+                self._hold(await lookup)
         except RunNotFoundError as error:
             if not self._is_committed:
                 raise UncommittedRunError(self._id) from None
+            # Replace the error's message template, because this run did exist.
             vars(error)["_text"] = "run {run_id!r} does not exist any more: keep=, a prune or a person has deleted it"
             raise
         return self._held[0]
@@ -108,13 +127,15 @@ class BlockingExecution(ExecutionMirror[R_co]):
             RunCancelledError: the run was cancelled.
             UncommittedRunError: the run was started in a transaction that is not committed.
         """
-        left_s = seconds = timeout.total_seconds() if isinstance(timeout, timedelta) else timeout
+        remaining_s = timeout_s = timeout.total_seconds() if isinstance(timeout, timedelta) else timeout
+        # Try the fast path first, which may get a quick result without the event loop.
         if self._started is not None and self._workflow is not None:
             direct, started = self._started
-            if self._way.direct() is direct and not self._held:  # not after a fork or a close
+            # After a fork or a close, the route has another starter, and the old connections must not be used.
+            if self._way.direct() is direct and not self._held:
                 began_s = monotonic_s()
-                started.wait_briefly(seconds)
-                left_s = None if seconds is None else seconds - (monotonic_s() - began_s)
+                started.wait_briefly(timeout_s)
+                remaining_s = None if timeout_s is None else timeout_s - (monotonic_s() - began_s)
             if started.result is not None:
                 with no_fork():
                     output: R_co = self._workflow.output.load(started.result)
@@ -125,10 +146,10 @@ class BlockingExecution(ExecutionMirror[R_co]):
             if timeout is not None:
                 notices = engine_of(client).notices
                 notices.await_result(self._id)
-                if not (status := await execution.wait(left_s)).is_final:
+                if not (status := await execution.wait(remaining_s)).is_final:
                     notices.give_up_result(self._id)
                     advice = "; is a worker running for its workflow?" if status is RunStatus.PENDING else ""
-                    raise TimeoutError(f"run {self._id} is still {status.value} after {seconds:g} s{advice}")
+                    raise TimeoutError(f"run {self._id} is still {status.value} after {timeout_s:g} s{advice}")
             return await execution.result
 
         return self._way.call(result, waits=True)
@@ -146,6 +167,7 @@ class BlockingExecution(ExecutionMirror[R_co]):
             variables.run(current_prompt.set, prompt)
             variables.run(ask, request)
 
+        # `Execution.attend` calls this on the loop. It sends the call back to the thread that waits in this method.
         async def ask_in_caller(request: Request) -> None:
             caller = current_caller.get()
             assert caller is not None
@@ -172,6 +194,7 @@ class BlockingRequest(RequestMirror):
         return self._way
 
     async def _source(self, client: Client) -> Request:
+        """Return the request, or a copy that answers through `client` if the request was read with another client."""
         responder: Any = self._request._responder
         if responder is not None and engine_of(responder) is engine_of(client):
             return self._request
@@ -182,7 +205,7 @@ class BlockingRequest(RequestMirror):
         """The revision and digest. Pass it with an answer to make sure that the request has not changed."""
         return self._request.seen
 
-    if not TYPE_CHECKING:  # for a type checker every name would be there
+    if not TYPE_CHECKING:  # Hide this from type checkers, which would otherwise accept every attribute name.
 
         def __getattr__(self, name: str) -> Any:
             if name.startswith("_"):
@@ -198,6 +221,7 @@ class BlockingRequest(RequestMirror):
     __hash__ = None  # type: ignore[assignment]
 
     def __reduce__(self) -> tuple[Any, ...]:
+        # A route cannot be pickled, so the copy has the fields but cannot be answered.
         return BlockingRequest, (self._request, None)
 
     def __repr__(self) -> str:
@@ -244,6 +268,8 @@ class BlockingListing(Generic[T]):
         self.items, self.next_cursor = self._read(None)
 
     def _read(self, cursor: str | None) -> tuple[tuple[T, ...], str | None]:
+        """Return the items of the page at `cursor` and the cursor of the next page. None reads the first page."""
+
         async def read(client: Client) -> tuple[tuple[T, ...], str | None]:
             listing = self._make(client)
             page = await (listing if cursor is None else listing._read(limits.PAGE_SIZE, cursor))
@@ -265,5 +291,6 @@ class BlockingListing(Generic[T]):
         return f"BlockingListing(items={self.items!r}, next_cursor={self.next_cursor!r})"
 
 
+# `mirror.py` cannot import this module, so register the classes that it needs.
 Mirror.converters |= {Execution: BlockingExecution._of, Request: BlockingRequest, Schedule: BlockingSchedule}
 Mirror.listing = BlockingListing

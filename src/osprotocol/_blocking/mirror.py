@@ -1,4 +1,10 @@
-"""`Mirror`: gives a class the public members of an async one, as blocking calls."""
+"""Generates the blocking versions of an async class's public methods and properties.
+
+A mirror is a blocking object that forwards calls to an async object, its source. For example, ``class
+ClientMirror(Mirror, of=Client)`` gets a blocking method for each public method of `Client`, so the two cannot drift
+apart. Each call runs on the client's event loop, through a `Route`, and async objects in its result are replaced by
+their mirrors. `mirrors.py` declares the mirror classes.
+"""
 
 from __future__ import annotations
 
@@ -13,14 +19,19 @@ from osprotocol._blocking.routes import Route
 from osprotocol.errors import ForkedProcessError
 
 _LIFECYCLE: Final = ("open", "close", "crash")
+"""The methods that are not mirrored, because the blocking client opens and closes its connections itself."""
 _WAITING: Final = ("wait", "call", "wait_for_approval", "wait_for_input", "cancel", "cancel_many")
-"""The methods that return only when a run has moved."""
+"""The methods that return only after a run has made progress. They pass ``waits=True`` to `Route.call`."""
 _END: Final[Any] = object()
+"""Marks the end of a stream."""
 
 
 def members_of(source: type) -> dict[str, Any]:
-    """Return the methods and properties of a class that its mirror has."""
-    functions = {name: one.fget if isinstance(one, property) else one for name, one in vars(source).items()}
+    """Return the public methods and properties of an async class that its mirror gets, by name.
+
+    The old forms of released names, which `_compat` adds to the class, are left out.
+    """
+    functions = {name: member.fget if isinstance(member, property) else member for name, member in vars(source).items()}
     return {
         name: vars(source)[name]
         for name, function in functions.items()
@@ -30,12 +41,15 @@ def members_of(source: type) -> dict[str, Any]:
 
 
 class Mirror:
-    """Forwards each member of the class `of` to an object of that class, on the loop of its client."""
+    """The base of blocking classes. The class argument `of` names the async class whose members are forwarded.
+
+    A concrete subclass implements `_route` and `_source`.
+    """
 
     converters: ClassVar[dict[type, Callable[[Any, Route], Any]]] = {}
-    """Turn the async objects in a result into their mirrors, on the loop."""
+    """For each async class, the function that wraps an instance in its mirror, on the loop. `handles.py` fills this."""
     listing: ClassVar[Callable[[Route, Callable[[Any], Any]], Any]]
-    """Makes the mirror of a `Listing`. The module of the handles, which stands above this one, sets both."""
+    """Creates the blocking form of a `Listing`. `handles.py` sets this, since this module cannot import that one."""
 
     def __init_subclass__(cls, of: type | None = None) -> None:
         super().__init_subclass__()
@@ -44,10 +58,11 @@ class Mirror:
 
     @property
     def _route(self) -> Route:
+        """The route to the client on whose loop the calls run."""
         raise NotImplementedError
 
     async def _source(self, client: Any) -> Any:
-        """On the loop: return the mirrored object."""
+        """Return the async object to which calls are forwarded. This runs on the loop of `client`."""
         raise NotImplementedError
 
     def _forward(self, use: Callable[[Any], Any], *, waits: bool = False) -> Any:
@@ -56,35 +71,37 @@ class Mirror:
 
         async def forward(client: Any) -> Any:
             source = await self._source(client)
-            found = use(source)
-            if inspect.iscoroutine(found):
-                found = await found
-            return self if found is source else mirrored(found, route)
+            returned = use(source)
+            if inspect.iscoroutine(returned):
+                returned = await returned
+            return self if returned is source else mirrored(returned, route)
 
         return route.call(forward, waits=waits)
 
 
 def mirrored(value: Any, route: Route) -> Any:
-    """Return a value with mirrors in place of the async objects in it."""
+    """Return a value with mirrors in place of its async objects, also inside lists and tuples."""
     if type(value) in (list, tuple):
-        return type(value)(mirrored(one, route) for one in value)
+        return type(value)(mirrored(element, route) for element in value)
     convert = Mirror.converters.get(type(value))
     return value if convert is None else convert(value, route)
 
 
 def _forwarder(name: str, member: Any) -> Any:
+    """Return the blocking method or property that forwards to the member `name` of the source."""
     if isinstance(member, property):
         return property(lambda self: self._forward(lambda source: getattr(source, name)), doc=member.__doc__)
-    returns = str(member.__annotations__.get("return")).partition("[")[0]
+    # The return annotation is text, such as "Listing[RunSnapshot]". Its outer name selects the kind of forwarding.
+    return_type_name = str(member.__annotations__.get("return")).partition("[")[0]
 
     @functools.wraps(member, updated=())
     def method(self: Mirror, /, *args: Any, **kwargs: Any) -> Any:
         def use(source: Any) -> Any:
             return getattr(source, name)(*args, **kwargs)
 
-        if returns == "Listing":
+        if return_type_name == "Listing":
             return Mirror.listing(self._route, use)
-        if returns == "AsyncIterator":
+        if return_type_name == "AsyncIterator":
             return _stream(self._route, self._source, use)
         return self._forward(use, waits=name in _WAITING)
 
@@ -92,14 +109,20 @@ def _forwarder(name: str, member: Any) -> Any:
 
 
 def _stream(route: Route, source: Callable[[Any], Awaitable[Any]], use: Callable[[Any], Any]) -> Iterator[Any]:
+    """Yield the items of the async iterator that `use` returns for the source, with one blocking call for each item.
+
+    Raises:
+        ForkedProcessError: the iteration continues in a forked child, which does not have the iterator's loop.
+    """
+
     async def read() -> AsyncIterator[Any]:
         async with route.client() as client, aclosing(use(await source(client))) as items:
             async for item in items:
                 yield item
 
-    # asyncio closes the async generator on its loop when this generator drops it.
-    items, process = read(), os.getpid()
+    # No cleanup is needed here: when this generator drops the async generator, asyncio closes that on its loop.
+    items, pid = read(), os.getpid()
     while (item := route.call(lambda _: anext(items, _END), waits=True)) is not _END:
         yield item
-        if os.getpid() != process:
+        if os.getpid() != pid:
             raise ForkedProcessError()

@@ -1,4 +1,8 @@
-"""The members that the blocking classes take from the async ones. `make docs` writes their types to mirrors.pyi."""
+"""The base classes that give the blocking classes the members of their async counterparts.
+
+`Mirror` in `mirror.py` generates the members at import time, where type checkers cannot see them. So these classes have
+a module of their own, for which `make docs` writes the stub `mirrors.pyi`.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +19,7 @@ R_co = TypeVar("R_co", covariant=True)
 
 
 class ClientMirror(Mirror, of=Client):
-    """The members of `Client`."""
+    """Blocking versions of the members of `Client`."""
 
 
 class ExecutionRequestsMirror(Mirror, of=ExecutionRequests):
@@ -23,12 +27,12 @@ class ExecutionRequestsMirror(Mirror, of=ExecutionRequests):
 
 
 class ExecutionMirror(ExecutionRequestsMirror, Generic[R_co], of=Execution):
-    """The members of `Execution`."""
+    """Blocking versions of the members of `Execution`."""
 
 
 class RequestMirror(Mirror, of=Request):
-    """The members of `Request`."""
+    """Blocking versions of the members of `Request`."""
 
 
 class ScheduleMirror(Mirror, of=Schedule):
-    """The members of `Schedule`."""
+    """Blocking versions of the members of `Schedule`."""

@@ -1,4 +1,9 @@
-"""`NewHandles`: lets the handles of direct starts on SQLite follow their runs, unless the caller drops them at once."""
+"""Makes the handles of direct starts on SQLite follow their runs, shortly after the start.
+
+A handle that follows its run receives the run's changes, so it still has the outcome after the run is deleted, as with
+``keep=0``. Following must be set up on the event loop, which a direct start (see `direct.py`) avoids. So new handles
+are queued here and set up in batches. A handle that the caller drops at once is skipped.
+"""
 
 from __future__ import annotations
 
@@ -15,17 +20,17 @@ if TYPE_CHECKING:
     from osprotocol.client import Client
 
 _DELAY_S: Final = 0.05
-"""The starts of this time wake the event loop only once."""
+"""How long new handles are collected, so that all starts in this time wake the event loop only once."""
 
 
 class Handle(Protocol):
-    """A `BlockingExecution`, which follows its run once it has a source."""
+    """The part of `BlockingExecution` that is needed here. Calling `_source` makes the handle follow its run."""
 
     async def _source(self, client: Client) -> Any: ...
 
 
 class NewHandles:
-    """A handle that follows its run still has the outcome after that run is deleted. Created on the event loop."""
+    """A queue of weak references to the handles that do not follow their runs yet. Create it on the event loop."""
 
     def __init__(self, client: Client) -> None:
         self._client = client
@@ -35,7 +40,11 @@ class NewHandles:
         self._task: asyncio.Task[None] | None = None
 
     def add(self, handle: Handle) -> None:
-        """Let a handle follow its run soon. From any thread; a signal handler may raise at any point."""
+        """Queue a handle, so that it follows its run soon.
+
+        Any thread may call this. It takes no lock and leaves `_has_timer` to the loop, because a signal handler may
+        raise at any point.
+        """
         self._handles.append(weakref.ref(handle))
         if not self._has_timer and not self._loop.is_closed():
             self._loop.call_soon_threadsafe(self._set_timer, context=Context())
@@ -46,9 +55,12 @@ class NewHandles:
             self._loop.call_later(_DELAY_S, self._on_timer)
 
     def _on_timer(self) -> None:
-        self._has_timer = False  # first, so that a handle that is added now sets the next one
+        # Reset the flag first, so that a handle which is added from now on sets the next timer.
+        self._has_timer = False
+        # While starts keep arriving, keep a timer set, so that `add` need not wake the loop.
         if self._handles:
             self._set_timer()
+        # Discard dropped handles here, so that no task is created if none is left.
         while self._handles and self._handles[0]() is None:
             self._handles.popleft()
         is_following = self._task is not None and not self._task.done()
@@ -56,8 +68,12 @@ class NewHandles:
             self._task = self._loop.create_task(self.follow())
 
     async def follow(self) -> None:
-        """Let those handles that still exist follow their runs now."""
+        """Make all queued handles that still exist follow their runs now.
+
+        `Background.client` also calls this before every blocking call, since that call might delete the runs.
+        """
         while self._handles:
             if (handle := self._handles.popleft()()) is not None:
-                with suppress(OSProtocolError):  # the handle tries again when it is used, and raises that error
+                # If this fails, the handle tries again when it is used, and raises the error then.
+                with suppress(OSProtocolError):
                     await handle._source(self._client)

@@ -1,4 +1,12 @@
-"""Where a blocking call goes: to the connected client, else to the one that the process keeps for ``OSP_URL``."""
+"""Chooses the async client that executes a blocking call, and carries the call to that client's event loop.
+
+A route is that choice, and `current_route` makes it. `ConnectedRoute` leads to the client that the program has
+connected on its own loop. `OwnRoute` leads to a client that this package keeps on a background loop (see
+`background.py`) for a target, which is a database or server.
+
+Much of the module prevents deadlocks, in which a thread waits for a loop that is waiting for that thread. One such case
+is a plain callback: a sync callback such as ``on_failed`` that runs on an event loop and blocks it meanwhile.
+"""
 
 from __future__ import annotations
 
@@ -29,21 +37,28 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 PATIENCE_S = 5.0
-"""How long a start waits for the loop of the connected client, before it uses a connection of its own."""
+"""How long a start waits for the connected client's loop to respond, before it uses the background client instead."""
 _PATIENCE_OF_OTHER_CALLS: Final = 6
-"""As a multiple of that: they fail then."""
+"""Calls other than starts wait this many times `PATIENCE_S` for the loop to respond, and then fail."""
 
 redirect: Callable[[Target], Target] | None = None
-"""Set by the Django app, which keeps tests away from the real database."""
+"""A hook that replaces the default target. The Django app sets it to keep tests away from the real database."""
 is_in_sqlite_transaction: Callable[[], bool] | None = None
-"""Set by the Django app. A greenlet that waits for such a transaction stops all others, so it could never commit."""
+"""A hook that returns whether the caller is in a Django transaction on SQLite. The Django app sets it.
+
+If so, a calling greenlet does not let others run while it waits. Another greenlet could wait for the transaction's
+lock, which blocks the whole thread, so the transaction could never commit.
+"""
 
 
 class Route(ABC):
-    """The way from the caller's thread to a client."""
+    """A way to execute calls from the caller's thread on an async client."""
 
     def call(self, function: Callable[[Client], Awaitable[T]], *, waits: bool = False) -> T:
-        """Await a function of the client on the client's loop. `waits` says that it waits for runs to move."""
+        """Await ``function(client)`` on the client's loop, and return its result in the calling thread.
+
+        `waits` says that the function returns only after a run has made progress, as when it waits for a result.
+        """
 
         async def with_client() -> T:
             async with self.client() as client:
@@ -54,27 +69,32 @@ class Route(ABC):
 
     @abstractmethod
     def client(self) -> AbstractAsyncContextManager[Client]:
-        """On the loop: use the client, which stays connected meanwhile."""
+        """Return a context manager that yields the client and keeps it connected. Use it on the client's loop."""
 
     @abstractmethod
-    def _wait_for(self, function: Callable[[], Awaitable[T]], waits: bool) -> T: ...
+    def _wait_for(self, function: Callable[[], Awaitable[T]], waits: bool) -> T:
+        """Run an async function on the client's loop, and block until it returns."""
 
     def for_start(self) -> Route:
-        """Return the route of a start."""
+        """Return the route that a start should take, which may differ from this route."""
         return self
 
     def direct(self) -> Direct | None:
-        """Return what spares a start or a result the way through the loop, if anything does."""
+        """Return the fast path that bypasses the loop (see `direct.py`), or None if it is not available."""
         return None
 
     def keep(self, held: list[Any], owner: object) -> None:
-        """On the loop: empty a list there once its owner is freed. Its items then unregister, as only the loop may."""
+        """Empty the list `held` on the loop after `owner` has been freed. Call this on the loop.
+
+        The list holds async handles, which unregister from their engine when they are freed. Only the loop may do that,
+        but the owner can be freed in any thread.
+        """
         weakref.finalize(owner, _drop_on_loop, os.getpid(), asyncio.get_running_loop(), held).atexit = False
 
 
 @dataclass(frozen=True)
 class OwnRoute(Route):
-    """To the client that the process keeps for a target. After a fork, that is the child's own."""
+    """The route to the background client for a target. After a fork, it leads to the child's own client."""
 
     target: Target
 
@@ -92,20 +112,25 @@ class OwnRoute(Route):
         if waits and is_in_callback():
             advice = "use an 'async def' callback, or start a task that waits"
             raise BlockingCallError("to wait in a plain callback, which holds the event loop that runs need", advice)
-        with leaving_nothing() if is_uwsgi_master() else nullcontext(background()) as own:
-            reject_own_loop(own.thread, "the blocking client")
-            if own.is_own_thread():
+        # uWSGI's master process forks without Python's hooks, so no thread may be left running there after the call.
+        with leaving_nothing() if is_uwsgi_master() else nullcontext(background()) as background_loop:
+            reject_own_loop(background_loop.thread, "the blocking client")
+            if background_loop.is_own_thread():
                 raise BlockingCallError(
                     "on the thread that commits for the blocking client", "call from another thread"
                 )
-            return BlockingCall(own.loop, function, Context(), None if waits else is_in_sqlite_transaction).wait()
+            # The last argument decides whether a greenlet blocks its whole thread. A call that waits for a run never
+            # does.
+            return BlockingCall(
+                background_loop.loop, function, Context(), None if waits else is_in_sqlite_transaction
+            ).wait()
 
 
 class ConnectedRoute(Route):
-    """To a client that the program has connected on its own loop."""
+    """The route to a client that the program has connected on its own loop."""
 
-    def __init__(self, known: Connected) -> None:
-        self._known = known
+    def __init__(self, connected_client: Connected) -> None:
+        self._known = connected_client
 
     @asynccontextmanager
     async def client(self) -> AsyncIterator[Client]:
@@ -113,26 +138,30 @@ class ConnectedRoute(Route):
         yield client
 
     def _wait_for(self, function: Callable[[], Awaitable[T]], waits: bool) -> T:
-        patience_s = PATIENCE_S * _PATIENCE_OF_OTHER_CALLS
+        begin_timeout_s = PATIENCE_S * _PATIENCE_OF_OTHER_CALLS
         try:
-            return self._new_call(function).wait(patience_s)
+            return self._new_call(function).wait(begin_timeout_s)
         except LoopBlockedError:
             raise BlockingCallError(
-                f"while the event loop of the connected client stands still, as it has for {patience_s:g} s",
+                f"while the event loop of the connected client stands still, as it has for {begin_timeout_s:g} s",
                 "if that loop waits for this thread, let it use 'await asyncio.to_thread(...)'",
             ) from None
 
     def _new_call(self, function: Callable[[], Awaitable[T]]) -> BlockingCall[T]:
-        known = self._known
-        if known.process != os.getpid():
+        """Return a call for the client's loop, or raise if that loop cannot serve the calling process or thread."""
+        connected_client = self._known
+        if connected_client.process != os.getpid():
             raise ForkedProcessError()
-        if not known.loop.is_running():
+        if not connected_client.loop.is_running():
             raise EngineClosedError()
-        reject_own_loop(known.thread, "the connected client")
-        return BlockingCall(known.loop, function, known.variables)
+        reject_own_loop(connected_client.thread, "the connected client")
+        return BlockingCall(connected_client.loop, function, connected_client.variables)
 
     def for_start(self) -> Route:
-        """Return another route to the same runs if the loop stands still: it may be waiting for this thread."""
+        """Return this route if its loop responds, and otherwise the background route to the same target.
+
+        The loop may be blocked because it is waiting for the calling thread. An empty call tests that.
+        """
         if self._known.target is None or is_in_callback():
             return self
         try:
@@ -147,30 +176,42 @@ async def _nothing() -> None:
 
 
 route_by_client: dict[object, Route] = {}
-"""The connected clients that have a route of their own, as that of the pytest fixture."""
+"""Special routes that replace `ConnectedRoute` for certain clients, such as the client of the pytest fixture."""
 
 
 def is_in_callback() -> bool:
-    """Return whether the caller is a plain callback on an event loop."""
+    """Return whether the caller is inside a plain callback, which blocks the event loop of its thread."""
     return threading.get_ident() in callback_by_thread
 
 
-def has_virtual_time(known: Connected) -> bool:
-    """Return whether a client is one for tests, whose clock and ids a second connection would lack."""
-    return hasattr(known.client, "clock")
+def has_virtual_time(connected_client: Connected) -> bool:
+    """Return whether a connected client is a test client. A second connection would lack its virtual clock and ids."""
+    return hasattr(connected_client.client, "clock")
 
 
 def current_route(*, is_detached: bool = False) -> Route:
-    """Return the route for a call that is made here and now."""
+    """Return the route for a call that the calling code makes now. The first case that applies decides:
+
+    1. The call is detached or comes from a plain callback: the background client for the connected client's target,
+       unless the connected client is a test client.
+    2. The connected client's loop is running in this process: that client.
+    3. The connected client's loop is not running here: the background client for its target.
+    4. Otherwise: the background client for the default target, such as ``OSP_URL``.
+    """
     reject_workflow_code()
-    known = connected()
-    if known is not None and not known.loop.is_closed():
-        if known.target is not None and (is_detached or is_in_callback()) and not has_virtual_time(known):
-            return OwnRoute(known.target)
-        if known.process == os.getpid() and known.loop.is_running():
-            return route_by_client.get(known.client) or ConnectedRoute(known)
-        if known.target is not None:  # inherited through a fork, or between two `run_until_complete`
-            return OwnRoute(known.target)
+    connected_client = connected()
+    if connected_client is not None and not connected_client.loop.is_closed():
+        if (
+            connected_client.target is not None
+            and (is_detached or is_in_callback())
+            and not has_virtual_time(connected_client)
+        ):
+            return OwnRoute(connected_client.target)
+        if connected_client.process == os.getpid() and connected_client.loop.is_running():
+            return route_by_client.get(connected_client.client) or ConnectedRoute(connected_client)
+        # The client was inherited through a fork, or its loop is between two calls of `run_until_complete`.
+        if connected_client.target is not None:
+            return OwnRoute(connected_client.target)
     with no_fork():
         target = target_of(None, None)
     return OwnRoute(target if redirect is None else redirect(target))
@@ -178,11 +219,14 @@ def current_route(*, is_detached: bool = False) -> Route:
 
 def reject_workflow_code() -> None:
     """Reject a call in a workflow's own code, which every replay would make again."""
-    if isinstance(own := running.get(), OwnCode):
+    if isinstance(running_code := running.get(), OwnCode):
         advice = "use 'await ctx.start(...)' or 'await ctx.run(...)', or move the call into a step without 'async'"
-        raise own.misused(BlockingCallError("in workflow code, because every replay would repeat the call", advice))
+        raise running_code.misused(
+            BlockingCallError("in workflow code, because every replay would repeat the call", advice)
+        )
 
 
-def _drop_on_loop(process: int, loop: asyncio.AbstractEventLoop, held: list[Any]) -> None:
-    if process == os.getpid():
+def _drop_on_loop(pid: int, loop: asyncio.AbstractEventLoop, held: list[Any]) -> None:
+    """Empty `held` on its loop, unless this is a forked child, in which that loop does not run."""
+    if pid == os.getpid():
         call_soon(loop, held.clear, Context())

@@ -1,4 +1,9 @@
-"""`Starts`: the runs of one call of the blocking client, stored now or with a transaction of the caller."""
+"""Stores the runs that one call of the blocking client starts.
+
+`client.py` checks the arguments, builds a `Starts`, and passes it to the hook `store` at the end of this file. By
+default the hook stores the runs at once. The Django app replaces it (see `django/transactions.py`), so that a start can
+join the caller's transaction or wait for its commit.
+"""
 
 from __future__ import annotations
 
@@ -32,13 +37,21 @@ class Starts:
     is_many: bool
 
     def with_options(self, **changes: Any) -> Starts:
-        """Return the same starts with other options."""
+        """Return a copy in which the given fields of `options` are replaced."""
         return replace(self, options=replace(self.options, **changes))
 
     def store(self) -> Handles:
-        """Store the runs, and return their handles."""
-        if is_in_callback() and not self.is_many and (known := connected()) and has_virtual_time(known):
-            return [self._queue(known.engine)]
+        """The hook that stores all starts except detached ones. The Django app replaces it to follow ``atomic()``."""
+        # A plain (sync) callback blocks the test client's loop, and a test client has no second connection. So the
+        # start cannot be awaited, only queued.
+        if (
+            is_in_callback()
+            and not self.is_many
+            and (connected_client := connected())
+            and has_virtual_time(connected_client)
+        ):
+            return [self._queue(connected_client.engine)]
+        # Try the fast path of `direct.py` for a single start. If it declines, go through the event loop.
         run, direct = self.runs[0], None if self.is_many else self.route.direct()
         if direct is not None and (started := direct.start(run.workflow, run._data, self.options)) is not None:
             handle = BlockingExecution(self.route, started.id, run.workflow)
@@ -49,8 +62,12 @@ class Starts:
         return self.route.call(self._store_many if self.is_many else self._store_one)
 
     def _queue(self, engine: Any) -> BlockingExecution[Any]:
-        """Store the run with the next commit of a test client, or after that of the given connection."""
-        from osprotocol._engine.runs.start import accept  # a client over HTTP loads no engine
+        """Queue the run for a test client's next commit, and return its handle without waiting.
+
+        With the option `connection`, the run is stored only after that connection has committed.
+        """
+        # Import here, so that a client over HTTP does not load the embedded engine.
+        from osprotocol._engine.runs.start import accept
 
         workflow = self.runs[0].workflow
         start = engine.worker.starts.build(workflow, self.runs[0]._data, self.options, None, engine.person)
@@ -58,7 +75,7 @@ class Starts:
 
         def add(transaction: Any) -> None:
             state, is_new = accept(transaction, workflow, start, self.options)
-            handle._id = state.id  # its key may belong to an earlier run
+            handle._id = state.id  # The id changes if the idempotency key belongs to an earlier run.
             engine.callbacks.remember_options(state.id, self.options if is_new else None)
 
         if self.options.connection is None:
