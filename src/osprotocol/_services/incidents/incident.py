@@ -1,4 +1,8 @@
-"""`Incident`: what Today, `osp doctor`, notifications and the metrics show."""
+"""`Incident`: one operational problem, as the console, ``osp doctor``, notifications and metrics show it.
+
+Incidents are not stored. `rules.py` derives them from the current state each time, and ``docs/reference/incidents.md``
+explains each `Kind`.
+"""
 
 from __future__ import annotations
 
@@ -14,28 +18,28 @@ Kind = Literal[
     "notification", "cleanup", "growing-log",
 ]  # fmt: skip
 Severity = Literal["critical", "warning", "info"]
-"""``info`` can be part of a healthy day: it is shown, and neither sent nor alerted on."""
+"""The most urgent first. ``info`` can be part of a healthy day: it is shown, but sends no message or alert."""
 LASTING: Final = timedelta(minutes=5)
-"""Anything shorter may be a deploy or a peak."""
+"""How long a condition must last before it counts as a problem. Anything shorter may be a deploy or a peak."""
 
 
 @dataclass(frozen=True, slots=True)
 class Incident:
-    """One cause of work, deliveries or notifications not happening.
+    """One reason why work, deliveries or notifications are not happening.
 
     Attributes:
-        subject: the workflow, queue, worker, schedule, receiver, webhook or channel, or ``database``. With `kind`, it
-            is the identity.
-        count: of the runs, requests, deliveries or addresses that it affects.
-        since: None if nothing records when it began.
-        summary: a sentence without its full stop, and without data of a run.
-        path: of its page in the console; "" if it has none.
+        subject: the affected workflow, queue, worker, schedule, receiver, webhook or channel, or ``database``.
+        count: how many runs, requests, deliveries or addresses are affected.
+        since: when the incident began; None if nothing records that.
+        summary: a sentence without its period, and without data of a run.
+        remedy: what an operator should do, as a clause such as "add workers".
+        path: the path of the related page in the console; "" if there is none.
         detail: an error or a reason, not yet redacted.
-        workflows: whose runs it affects.
-        lanes: the figures behind it.
-        deleted: how many of its runs are no longer stored.
-        fails_doctor: whether `osp doctor` exits with 1. Scripts rely on that, so new kinds never set it.
-        effects: the incidents that follow from it, and are not listed by themselves.
+        workflows: the workflows whose runs are affected.
+        lanes: the statistics behind the incident. A lane is the runs of one workflow in one queue.
+        deleted: how many of the counted runs are no longer stored.
+        fails_doctor: whether ``osp doctor`` exits with 1. Scripts rely on that, so new kinds never set it.
+        effects: the incidents that this one causes, which are not listed separately.
     """
 
     kind: Kind
@@ -55,5 +59,5 @@ class Incident:
 
     @property
     def key(self) -> str:
-        """Stays the same for as long as it lasts."""
+        """The incident's identity, which stays the same from one check to the next for as long as it lasts."""
         return f"{self.kind} {self.subject}"

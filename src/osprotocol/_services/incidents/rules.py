@@ -1,6 +1,12 @@
-"""`find_incidents`: the only code that decides what an incident is. Pure.
+"""`find_incidents`: the only code that decides what is an incident. It is pure, and does no I/O.
 
-``docs/reference/incidents.md`` lists each kind, and why other things are none.
+Each *rule* is a generator that takes a `Survey`, the health snapshot from `survey.py`, and yields incidents.
+``docs/reference/incidents.md`` lists each kind, and why other things are not incidents.
+
+A *lane* is the runs of one workflow in one queue, and `Survey.queues` has a `QueueHealth` for each. A *tick* is an
+instant at which a schedule should start a run. The positional arguments of `Incident` are, in order:
+
+    kind, subject, count, since, severity, summary, remedy, path, detail, workflows
 """
 
 from __future__ import annotations
@@ -39,11 +45,17 @@ from osprotocol.protocol._queues import QueueHealth, pauses_in
 T = TypeVar("T")
 
 _TOO_LONG_MS: Final = 900_000
+"""How long runs may wait or retry before that is serious: 15 minutes."""
 _FORGOTTEN_PAUSE_MS: Final = 7_200_000
+"""A pause has probably been forgotten once a run has waited this long: 2 hours."""
 _MAX_DELIVERY_LAG: Final = timedelta(minutes=1)
+"""A webhook is behind once an event has waited this long."""
 _HANG_FACTOR: Final = 3
+"""A step may be hung once it has been silent for this many times its usual duration."""
 _HANG_WITHOUT_HISTORY: Final = timedelta(hours=1)
+"""How long a step without a usual duration may be silent before that is a warning."""
 _NAMED: Final = 5
+"""The most workflows, requests or addresses that an incident's detail names."""
 _COUNTED: Final[dict[TallyKind, tuple[str, str, int | None]]] = {
     "failed": ("{runs} of {name} failed", "see 'osp failures'", 1),
     "expired": ("{runs} of {name} expired", "add workers, or raise its limit or expires=", 3),
@@ -57,53 +69,77 @@ _COUNTED: Final[dict[TallyKind, tuple[str, str, int | None]]] = {
     "refused": ("Receiver {name} refused {deliveries}", "correct that, and have the service send them again", 3),
     "skipped": ("Receiver {name} skipped {deliveries}", "'osp audit' says why; resend those that you need", None),
 }
-"""The summary, the remedy, and the count from which it is a warning."""
+"""For each kind of counted failure: the summary, the remedy, and the count from which it is a warning (None: never)."""
 _CAUSES: Final[dict[Kind, tuple[Kind, ...]]] = {
     "backlog": ("worker", "jammed", "hung"),
     "limited": ("deadlock", "jammed", "hung"),
     "schedule": ("no-worker", "worker", "deadlock", "jammed", "hung", "retrying", "stopped"),
 }
+"""For each kind of incident that can be the effect of another, the kinds that can cause it."""
 
 
 def find_incidents(
     survey: Survey, workflows: Collection[str] | None = None, *, is_admin: bool = True
 ) -> list[Incident]:
-    """Return the incidents that someone may see who is limited to `workflows`, the most urgent first."""
+    """Return the incidents in a health snapshot, the most urgent first.
+
+    An incident that another one explains is not listed itself, but among the `effects` of its cause.
+
+    Args:
+        survey: the health snapshot.
+        workflows: the only workflows that the viewer may see; None means all.
+        is_admin: whether the viewer may see why a webhook or notification fails.
+    """
     survey = survey.limited_to(workflows)
     rules = _without_worker, _blocked, _hung, _backlogs, _of_lanes, _paused, _of_schedules, _counted, _unanswerable
-    found = [one for rule in rules for one in rule(survey)]
-    found += _growing_log(survey)
+    incidents = [incident for rule in rules for incident in rule(survey)]
+    incidents += _growing_log(survey)
     if workflows is not None:
-        found = [replace(one, detail=without_hidden_child(one.detail, workflows.__contains__)) for one in found]
-    for one in (*_of_webhooks(survey), *_of_notifications(survey)):
-        found.append(one if is_admin else replace(one, detail="", remedy="ask an administrator", path=""))
-    found.sort(key=lambda one: (get_args(Severity).index(one.severity), -one.count, one.key))
-    causes = [one for one in found if one.kind not in _CAUSES and one.severity != "info"]
-    by_cause = _grouped(found, lambda one: next((cause.key for cause in causes if _explains(cause, one, survey)), ""))
-    return [replace(one, effects=tuple(by_cause[one.key])) for one in by_cause[""]]
+        # An error may come from a child run of a workflow that the viewer must not see.
+        incidents = [
+            replace(incident, detail=without_hidden_child(incident.detail, workflows.__contains__))
+            for incident in incidents
+        ]
+    for incident in (*_of_webhooks(survey), *_of_notifications(survey)):
+        incidents.append(incident if is_admin else replace(incident, detail="", remedy="ask an administrator", path=""))
+    incidents.sort(key=lambda incident: (get_args(Severity).index(incident.severity), -incident.count, incident.key))
+    causes = [incident for incident in incidents if incident.kind not in _CAUSES and incident.severity != "info"]
+    # Group each incident under the key of its most urgent cause, or under "" if it has none.
+    incidents_by_cause = _grouped(
+        incidents, lambda incident: next((cause.key for cause in causes if _explains(cause, incident, survey)), "")
+    )
+    return [replace(incident, effects=tuple(incidents_by_cause[incident.key])) for incident in incidents_by_cause[""]]
 
 
 def _explains(cause: Incident, effect: Incident, survey: Survey) -> bool:
+    """Return whether one incident is the likely cause of another.
+
+    This is a heuristic. For example, a schedule that skips its ticks is blamed on a hung run of the same workflow. A
+    wrong guess lists the effect under the wrong incident, and not on its own.
+    """
     if cause.kind not in _CAUSES.get(effect.kind, ()):
         return False
     if effect.kind == "schedule":
+        # `_of_schedules` sets `since` only for an overdue tick, and clears `fails_doctor` only if ticks are skipped
+        # because an earlier run has not ended. A blocked worker explains only the first, a missing worker both, and any
+        # other cause only the second.
         is_overdue, is_skipping = effect.since is not None, not effect.fails_doctor
         if not (is_overdue if cause.kind == "worker" else is_skipping or (is_overdue and cause.kind == "no-worker")):
             return False
     if effect.kind == "backlog" and cause.kind == "worker":
         return set(cause.workflows).issuperset(effect.workflows)
-    if effect.kind == "backlog":  # they hold most of the slots of its queue
-        beside = [one for one in survey.queues if one.queue == effect.lanes[0].queue]
-        return any(one.workflow in cause.workflows for one in beside) and (
-            2 * cause.count >= sum(one.executing for one in beside)
+    if effect.kind == "backlog":  # Jammed or hung runs explain it if they are at least half of what the queue executes.
+        lanes_of_queue = [lane for lane in survey.queues if lane.queue == effect.lanes[0].queue]
+        return any(lane.workflow in cause.workflows for lane in lanes_of_queue) and (
+            2 * cause.count >= sum(lane.executing for lane in lanes_of_queue)
         )
     return not set(cause.workflows).isdisjoint(effect.workflows)
 
 
 def _grouped(items: Iterable[T], key: Callable[[T], str]) -> defaultdict[str, list[T]]:
     groups = defaultdict[str, list[T]](list)
-    for one in items:
-        groups[key(one)].append(one)
+    for item in items:
+        groups[key(item)].append(item)
     return groups
 
 
@@ -112,108 +148,133 @@ def _warning_if(is_serious: object) -> Severity:
 
 
 def _before(survey: Survey, milliseconds: int) -> datetime:
+    """Return the instant that is `milliseconds` before the snapshot."""
     return survey.at - timedelta(milliseconds=milliseconds)
 
 
 def _waiting_runs(*workflows: str) -> str:
-    only = f"&workflow={quote(workflows[0])}" if len(workflows) == 1 else ""
-    return f"runs?status=pending&status=in-progress&children=too{only}"
+    """Return the console path that lists pending and in-progress runs, filtered by workflow if there is only one."""
+    workflow_filter = f"&workflow={quote(workflows[0])}" if len(workflows) == 1 else ""
+    return f"runs?status=pending&status=in-progress&children=too{workflow_filter}"
 
 
 # ---------------------------------------------------------------------------- workers
 
 
 def _lacks_worker(lane: QueueHealth, survey: Survey) -> bool:
-    """`unserved` leaves out due ticks, the due timers of awaiting runs, and the runs that a dead worker holds."""
+    """Return whether no live worker can execute a lane's runs."""
     if lane.unserved or lane.workers or survey.workers is None:
         return lane.unserved > 0
+    # `unserved` leaves out due ticks, the due timers of awaiting runs, and the runs that a dead worker holds. So if it
+    # is 0 and no worker takes the lane, check the live workers themselves.
     return not any(
-        lane.workflow in (*one.workflows, *one.child_workflows) and (lane.queue in one.queues or lane.executing)
-        for one in survey.workers
+        lane.workflow in (*worker.workflows, *worker.child_workflows)
+        and (lane.queue in worker.queues or lane.executing)
+        for worker in survey.workers
     )
 
 
 def _ready_runs(lane: QueueHealth, survey: Survey) -> int:
-    ticks = sum(one.workflow == lane.workflow and one.overdue_since is not None for one in survey.schedules)
-    return max(0, lane.ready - ticks)
+    """Return how many runs of a lane are ready, without the overdue ticks that `lane.ready` also counts."""
+    overdue_ticks = sum(
+        schedule.workflow == lane.workflow and schedule.overdue_since is not None for schedule in survey.schedules
+    )
+    return max(0, lane.ready - overdue_ticks)
 
 
 def _without_worker(survey: Survey) -> Iterator[Incident]:
+    """Yield an incident for each queue that no worker serves, and for each workflow that no worker has."""
+
     def is_about_queue(lane: QueueHealth) -> bool:
-        is_empty = survey.workers is not None and lane.queue not in survey.served_queues
-        return lane.is_queue_unserved or is_empty
+        has_no_worker = survey.workers is not None and lane.queue not in survey.served_queues
+        return lane.is_queue_unserved or has_no_worker
 
     def subject_of(lane: QueueHealth) -> str:
         return f"queue {lane.queue}" if is_about_queue(lane) else f"workflow {lane.workflow}"
 
-    waiting = (one for one in survey.queues if not one.pauses and (one.unserved or one.ready))
-    for subject, lanes in _grouped((one for one in waiting if _lacks_worker(one, survey)), subject_of).items():
-        names, queue = tuple(dict.fromkeys(one.workflow for one in lanes)), lanes[0].queue
-        runs = sum(max(one.unserved, _ready_runs(one, survey)) for one in lanes)
+    waiting = (lane for lane in survey.queues if not lane.pauses and (lane.unserved or lane.ready))
+    for subject, lanes in _grouped((lane for lane in waiting if _lacks_worker(lane, survey)), subject_of).items():
+        names, queue = tuple(dict.fromkeys(lane.workflow for lane in lanes)), lanes[0].queue
+        runs = sum(max(lane.unserved, _ready_runs(lane, survey)) for lane in lanes)
         if not runs:
-            continue  # only ticks, which their schedules report
+            continue  # Only ticks are waiting, and `_of_schedules` reports those.
         is_due = any(lane.ready for lane in lanes)
         is_queue = is_about_queue(lanes[0])
         verb = "serves" if is_queue else "has"
         yield Incident(
-            "no-worker", subject, runs, _before(survey, max(one.oldest_wait_ms for one in lanes)) if is_due else None,
+            "no-worker", subject, runs, _before(survey, max(lane.oldest_wait_ms for lane in lanes)) if is_due else None,
             "critical" if is_due else "info",  # workers may scale to zero while runs sleep
             f"No running worker {verb} {subject}, so {count(runs, 'run')} cannot continue",
             f"start one with 'osp worker TARGET{'' if queue == DEFAULT_QUEUE else f' --queue {queue}'}'",
             _waiting_runs(*names), f"this affects {listed(names, _NAMED)}" if is_queue else "", names,
-            fails_doctor=any(one.has_backlog and one.oldest_wait_ms > _TOO_LONG_MS for one in lanes),
+            fails_doctor=any(lane.has_backlog and lane.oldest_wait_ms > _TOO_LONG_MS for lane in lanes),
         )  # fmt: skip
 
 
 def _blocked(survey: Survey) -> Iterator[Incident]:
-    for one in survey.workers or ():
-        if one.problem is not None:
-            problem, remedy = split_worker_problem(one.problem)
+    """Yield the incidents for blocked workers, deadlocks, and jammed runs.
+
+    In a deadlock, runs wait for each other's slots under limits. Jammed runs fill a worker or a step's limit while they
+    wait for other runs that need the same capacity.
+    """
+    for worker in survey.workers or ():
+        if worker.problem is not None:
+            problem, remedy = split_worker_problem(worker.problem)
             yield Incident(
-                "worker", one.id, 1, one.blocked_since, "critical", f"Worker {one.name} is blocked", remedy.lower(),
-                "workers", f"{one.id} {problem}", (*one.workflows, *one.child_workflows), fails_doctor=True,
+                "worker", worker.id, 1, worker.blocked_since, "critical", f"Worker {worker.name} is blocked", remedy.lower(),
+                "workers", f"{worker.id} {problem}", (*worker.workflows, *worker.child_workflows), fails_doctor=True,
             )  # fmt: skip
-    for limit, cycles in _grouped(survey.deadlocks, lambda cycle: min(one.limit for one in cycle)).items():
+    # A cycle may involve several limits. The first name in alphabetical order serves as its subject.
+    for limit, cycles in _grouped(survey.deadlocks, lambda cycle: min(holder.limit for holder in cycle)).items():
         detail = explain_cycle(cycles[0])
         yield Incident(
             "deadlock", limit, sum(map(len, cycles)), None, "critical",
             f"Runs are waiting for each other's places in {count(len(cycles), 'deadlock')}", DEADLOCK_REMEDY,
-            f"runs/{cycles[0][0].run_id}", detail, tuple({one.workflow for cycle in cycles for one in cycle}),
+            f"runs/{cycles[0][0].run_id}", detail, tuple({holder.workflow for cycle in cycles for holder in cycle}),
         )  # fmt: skip
     if survey.jams:
-        (first, reason), names = survey.jams[0], tuple(sorted({run.workflow for run, _ in survey.jams}))
+        (first_run, reason), names = survey.jams[0], tuple(sorted({run.workflow for run, _ in survey.jams}))
         detail, remedy = split_stuck(reason)
         yield Incident(
             "jammed", "workers", len(survey.jams), None, "critical", f"Runs of {listed(names)} block each other",
-            remedy, f"runs/{first.id}", detail, names,
+            remedy, f"runs/{first_run.id}", detail, names,
         )  # fmt: skip
 
 
 def _way_out_of(silence: Silence) -> str:
+    """Return what an operator should do about a hung run."""
     # A cancel would roll a saga back, and does not stop an undo.
     return "cancel and retry" if silence.saga is None else "restart its worker"
 
 
 def _hung(survey: Survey) -> Iterator[Incident]:
-    def has_lasted(one: Silence, unless_known: timedelta, at_least: timedelta = timedelta()) -> bool:
-        limit = unless_known if one.usual_us is None else timedelta(microseconds=_HANG_FACTOR * one.usual_us)
-        return survey.at - to_datetime(one.since) >= max(limit, at_least)
+    """Yield an incident for each workflow with runs that have been silent for unusually long.
 
-    slow = (one for one in survey.silences if has_lasted(one, LASTING))
-    for name, runs in _grouped(slow, lambda one: one.workflow).items():
-        oldest = min(runs, key=lambda one: one.since)
-        since, step = to_datetime(oldest.since), "it" if oldest.step in ("", name) else f"step {oldest.step}"
+    For example, a step that usually takes up to 2 minutes is listed after 6 minutes without progress. The incident is a
+    warning only after `LASTING`, and only if no timeout will end the step anyway. A step that is merely slow is
+    reported too, which is why the summary says "may be hung".
+    """
+
+    def has_lasted(silence: Silence, without_history: timedelta, at_least: timedelta = timedelta()) -> bool:
+        limit = without_history if silence.usual_us is None else timedelta(microseconds=_HANG_FACTOR * silence.usual_us)
+        return survey.at - to_datetime(silence.since) >= max(limit, at_least)
+
+    slow = (silence for silence in survey.silences if has_lasted(silence, LASTING))
+    for workflow, silences in _grouped(slow, lambda silence: silence.workflow).items():
+        oldest = min(silences, key=lambda silence: silence.since)
+        # The step's name is "" if it is unknown, and the workflow's own name for a task.
+        since, step = to_datetime(oldest.since), "it" if oldest.step in ("", workflow) else f"step {oldest.step}"
         usual = "has never completed before"
         if oldest.usual_us is not None:
             usual = f"normally takes up to {duration(oldest.usual_us / US_PER_MS)}"
         remedy = f"{_way_out_of(oldest)} ({_prices.CONTINUE}); then set a timeout, or report progress"
-        unbounded = [one for one in runs if not one.has_timeout]
+        without_timeout = [silence for silence in silences if not silence.has_timeout]
         yield Incident(
-            "hung", name, len(runs), since,
-            _warning_if(any(has_lasted(one, _HANG_WITHOUT_HISTORY, LASTING) for one in unbounded)),
-            f"{count(len(runs), 'run')} of {name} may be hung, with no progress for {duration(survey.at - since)}",
-            remedy if unbounded else "wait for its timeout",
-            f"runs/{oldest.run_id}", f"see run {oldest.run_id}; {step} {usual}", (name,),
+            "hung", workflow, len(silences), since,
+            _warning_if(any(has_lasted(silence, _HANG_WITHOUT_HISTORY, LASTING) for silence in without_timeout)),
+            f"{count(len(silences), 'run')} of {workflow} may be hung, with no progress for {duration(survey.at - since)}",
+            remedy if without_timeout else "wait for its timeout",
+            f"runs/{oldest.run_id}", f"see run {oldest.run_id}; {step} {usual}", (workflow,),
         )  # fmt: skip
 
 
@@ -221,12 +282,16 @@ def _hung(survey: Survey) -> Iterator[Incident]:
 
 
 def _backlogs(survey: Survey) -> Iterator[Incident]:
-    """The workflows of a queue wait for the same slots."""
-    behind = (one for one in survey.queues if one.has_backlog and _ready_runs(one, survey))
-    served = (one for one in behind if one.workers or not _lacks_worker(one, survey))
-    for queue, lanes in _grouped(sorted(served, key=lambda one: -one.ready), lambda one: one.queue).items():
-        names, runs = tuple(one.workflow for one in lanes), sum(one.ready for one in lanes)
-        wait_ms = max(one.oldest_wait_ms for one in lanes)
+    """Yield an incident for each queue whose workers fall behind.
+
+    Backlogs are reported by queue, because its workflows wait for the same workers. Lanes without a worker are left to
+    `_without_worker`.
+    """
+    behind = (lane for lane in survey.queues if lane.has_backlog and _ready_runs(lane, survey))
+    served = (lane for lane in behind if lane.workers or not _lacks_worker(lane, survey))
+    for queue, lanes in _grouped(sorted(served, key=lambda lane: -lane.ready), lambda lane: lane.queue).items():
+        names, runs = tuple(lane.workflow for lane in lanes), sum(lane.ready for lane in lanes)
+        wait_ms = max(lane.oldest_wait_ms for lane in lanes)
         yield Incident(
             "backlog", f"queue {queue}", runs, _before(survey, wait_ms), _warning_if(wait_ms > _TOO_LONG_MS),
             f"{_in_queue(listed(names), queue)}: {count(runs, 'run')} ready, the oldest for {duration(wait_ms)}",
@@ -241,10 +306,11 @@ def _in_queue(name: str, queue: str) -> str:
 
 def _of_lanes(survey: Survey) -> Iterator[Incident]:
     for lane in survey.queues:
-        yield from (replace(one, workflows=(lane.workflow,), lanes=(lane,)) for one in _of_lane(lane, survey))
+        yield from (replace(incident, workflows=(lane.workflow,), lanes=(lane,)) for incident in _of_lane(lane, survey))
 
 
 def _of_lane(lane: QueueHealth, survey: Survey) -> Iterator[Incident]:
+    """Yield the incidents for a lane's runs that wait behind a limit, keep retrying, or have stopped for attention."""
     name = _in_queue(lane.workflow, lane.queue)
     if lane.has_limit_backlog:
         is_stalled = lane.oldest_limited_ms > _TOO_LONG_MS and not lane.completed_last_hour
@@ -277,11 +343,12 @@ def _of_lane(lane: QueueHealth, survey: Survey) -> Iterator[Incident]:
 
 
 def _paused(survey: Survey) -> Iterator[Incident]:
+    """Yield an incident for each paused queue or workflow."""
     for pause in pauses_in(survey.queues):
-        lanes, subject = tuple(one for one in survey.queues if pause in one.pauses), f"{pause.kind} {pause.name}"
-        is_forgotten = any(max(one.oldest_wait_ms, one.oldest_limited_ms) > _FORGOTTEN_PAUSE_MS for one in lanes)
+        lanes, subject = tuple(lane for lane in survey.queues if pause in lane.pauses), f"{pause.kind} {pause.name}"
+        is_forgotten = any(max(lane.oldest_wait_ms, lane.oldest_limited_ms) > _FORGOTTEN_PAUSE_MS for lane in lanes)
         yield Incident(
-            "paused", subject, sum(one.ready + one.limited for one in lanes), pause.paused_at,
+            "paused", subject, sum(lane.ready + lane.limited for lane in lanes), pause.paused_at,
             _warning_if(pause.warnings or is_forgotten), f"The {subject} is paused",
             f"resume it with 'osp {pause.kind} resume {pause.name}'",
             "workflows" + (f"/{quote(pause.name)}" if pause.kind == "workflow" else ""),
@@ -291,37 +358,44 @@ def _paused(survey: Survey) -> Iterator[Incident]:
 
 
 def _of_schedules(survey: Survey) -> Iterator[Incident]:
-    for one in survey.schedules:
-        if one.warning is not None:
-            if one.problem:
-                state, detail = split_schedule_problem(one.problem)
+    """Yield an incident for each schedule that starts no runs. `_explains` relies on its `since` and `fails_doctor`."""
+    for schedule in survey.schedules:
+        if schedule.warning is not None:
+            if schedule.problem:
+                state, detail = split_schedule_problem(schedule.problem)
             else:
                 state = "keeps skipping its runs"
-                detail = f"it {one.warning}"
+                detail = f"it {schedule.warning}"
             yield Incident(
-                "schedule", one.name, max(1, one.skipped_in_a_row), one.overdue_since, "warning",
-                f"Schedule {one.name} {state}", f"see 'osp schedule show {one.name}'", f"schedules/{quote(one.name)}",
-                detail, (one.workflow,), fails_doctor=not one.is_blocked,
+                "schedule", schedule.name, max(1, schedule.skipped_in_a_row), schedule.overdue_since, "warning",
+                f"Schedule {schedule.name} {state}", f"see 'osp schedule show {schedule.name}'", f"schedules/{quote(schedule.name)}",
+                detail, (schedule.workflow,), fails_doctor=not schedule.is_blocked,
             )  # fmt: skip
 
 
 def _counted(survey: Survey) -> Iterator[Incident]:
-    stored = {(one.kind, one.subject): one.times for one in survey.losses}
-    for one in merge_tallies([*survey.losses, *(one for one in survey.tallies if one.kind in _COUNTED)]):
-        (summary, remedy, enough), workflow = _COUNTED[one.kind], survey.workflow_of(one)
+    """Yield an incident for each kind and subject of recent failures, such as the failed runs of a workflow.
+
+    The count is the sum of `Survey.losses`, the runs that are still stored, and `Survey.tallies`, the failures that
+    have no row, such as deleted runs.
+    """
+    stored_counts = {(tally.kind, tally.subject): tally.times for tally in survey.losses}
+    for tally in merge_tallies([*survey.losses, *(tally for tally in survey.tallies if tally.kind in _COUNTED)]):
+        (summary, remedy, warning_count), workflow = _COUNTED[tally.kind], survey.workflow_of(tally)
         nouns = {"runs": "run", "cleanups": "cleanup", "callbacks": "callback", "deliveries": "delivery"}
-        words = {plural: count(one.times, noun, plural) for plural, noun in nouns.items()}
-        deleted = one.times - stored.get((one.kind, one.subject), 0) if "{runs}" in summary else 0
-        gone = f"{count(deleted, 'run is', 'runs are')} already deleted" if deleted else ""
-        reason = one.reason
-        if one.kind == "expired" and not any(workflow in worker.workflows for worker in survey.workers or ()):
+        counted_nouns = {plural: count(tally.times, noun, plural) for plural, noun in nouns.items()}
+        # Only the kinds that count runs can have deleted ones.
+        deleted = tally.times - stored_counts.get((tally.kind, tally.subject), 0) if "{runs}" in summary else 0
+        deleted_note = f"{count(deleted, 'run is', 'runs are')} already deleted" if deleted else ""
+        reason = tally.reason
+        if tally.kind == "expired" and not any(workflow in worker.workflows for worker in survey.workers or ()):
             reason = "no running worker serves its queue"
-        if one.kind == "failed" and deleted:
+        if tally.kind == "failed" and deleted:
             remedy = "see the workers' logs; a longer keep= lets you retry such runs"
-        path = _path_of(one, is_stored=(one.kind, one.subject) in stored)
+        path = _path_of(tally, is_stored=(tally.kind, tally.subject) in stored_counts)
         yield Incident(
-            one.kind, one.subject, one.times, to_datetime(one.first_at), _warning_if(enough and one.times >= enough),
-            summary.format(name=one.subject, **words), remedy, path, "; ".join(filter(None, (reason, gone))),
+            tally.kind, tally.subject, tally.times, to_datetime(tally.first_at), _warning_if(warning_count and tally.times >= warning_count),
+            summary.format(name=tally.subject, **counted_nouns), remedy, path, "; ".join(filter(None, (reason, deleted_note))),
             deleted=deleted,
         )  # fmt: skip
 
@@ -337,14 +411,17 @@ def _path_of(tally: Tally, *, is_stored: bool) -> str:
 
 
 def _unanswerable(survey: Survey) -> Iterator[Incident]:
-    for name, own in _grouped(survey.shortages, lambda one: one.workflow).items():
-        own.sort(key=lambda one: (one.problem.kind != "quorum", one.since))
-        requests, is_certain = sum(one.requests for one in own), own[0].problem.kind == "quorum"
+    """Yield an incident for each workflow with open requests that too few users can answer."""
+    for workflow, shortages in _grouped(survey.shortages, lambda shortage: shortage.workflow).items():
+        # The kind "quorum" means that the request certainly cannot be decided, so those come first. With another kind,
+        # people without an account could still answer.
+        shortages.sort(key=lambda shortage: (shortage.problem.kind != "quorum", shortage.since))
+        requests, is_certain = sum(shortage.requests for shortage in shortages), shortages[0].problem.kind == "quorum"
         yield Incident(
-            "unanswerable", name, requests, to_datetime(own[0].since), _warning_if(is_certain),
-            f"Too few users can answer {count(requests, 'request')} of {name}",
-            "add approvers, or use 'osp reassign OLD NEW'", f"requests/{own[0].request_id}",
-            "; ".join(f"{one.request_id}: {one.problem.text}" for one in own[:_NAMED]), fails_doctor=is_certain,
+            "unanswerable", workflow, requests, to_datetime(shortages[0].since), _warning_if(is_certain),
+            f"Too few users can answer {count(requests, 'request')} of {workflow}",
+            "add approvers, or use 'osp reassign OLD NEW'", f"requests/{shortages[0].request_id}",
+            "; ".join(f"{shortage.request_id}: {shortage.problem.text}" for shortage in shortages[:_NAMED]), fails_doctor=is_certain,
         )  # fmt: skip
 
 
@@ -352,35 +429,46 @@ def _unanswerable(survey: Survey) -> Iterator[Incident]:
 
 
 def _of_webhooks(survey: Survey) -> Iterator[Incident]:
-    for one in survey.webhooks:
-        is_late = one.oldest_at is not None and survey.at - one.oldest_at > _MAX_DELIVERY_LAG
-        given_up, fails = [delivery for delivery in one.failed if delivery.next_at is None], True
-        if one.off_at is not None:
-            state, detail, remedy = "is off", one.off_reason or "", f"switch it on with 'osp webhook on {one.name}'"
-        elif one.failed and (one.failing_since is not None or (is_late and len(one.failed) > len(given_up))):
-            state, detail, remedy = "is failing", one.failed[0].problem, "check its endpoint; it is tried again"
+    """Yield an incident for each outgoing webhook that is off, failing or behind, or has abandoned deliveries."""
+    for webhook in survey.webhooks:
+        is_late = webhook.oldest_at is not None and survey.at - webhook.oldest_at > _MAX_DELIVERY_LAG
+        abandoned, fails_doctor = [delivery for delivery in webhook.failed if delivery.next_at is None], True
+        if webhook.off_at is not None:
+            state, detail, remedy = (
+                "is off",
+                webhook.off_reason or "",
+                f"switch it on with 'osp webhook on {webhook.name}'",
+            )
+        # Either the latest tries have all failed, or the webhook is late and a failed delivery is still being retried.
+        elif webhook.failed and (
+            webhook.failing_since is not None or (is_late and len(webhook.failed) > len(abandoned))
+        ):
+            state, detail, remedy = "is failing", webhook.failed[0].problem, "check its endpoint; it is tried again"
         elif is_late:
             state, detail, remedy = "is behind", "", "start 'osp serve', which sends the messages"
-        elif given_up:
-            state, detail, fails = "has missed messages", given_up[0].problem, False
-            remedy = f"resend them with 'osp webhook replay {one.name} --since …'"
+        elif abandoned:
+            state, detail, fails_doctor = "has missed messages", abandoned[0].problem, False
+            remedy = f"resend them with 'osp webhook replay {webhook.name} --since …'"
         else:
             continue
-        waiting = f", and messages have waited for {duration(survey.at - one.oldest_at)}" if one.oldest_at else ""
+        waiting = (
+            f", and messages have waited for {duration(survey.at - webhook.oldest_at)}" if webhook.oldest_at else ""
+        )
         yield Incident(
-            "webhook", one.name, one.waiting or len(given_up), one.oldest_at, _warning_if(fails and one.oldest_at),
-            f"Webhook {one.name} {state}{waiting}", remedy, "settings/webhooks", detail, fails_doctor=fails,
+            "webhook", webhook.name, webhook.waiting or len(abandoned), webhook.oldest_at, _warning_if(fails_doctor and webhook.oldest_at),
+            f"Webhook {webhook.name} {state}{waiting}", remedy, "settings/webhooks", detail, fails_doctor=fails_doctor,
         )  # fmt: skip
 
 
 def _of_notifications(survey: Survey) -> Iterator[Incident]:
-    for channel, own in _grouped(survey.undelivered, lambda one: one.channel).items():
-        failing = [one for one in own if one.problem is not None]
+    """Yield an incident for each channel whose notifications fail, or that no server sends."""
+    for channel, addresses in _grouped(survey.undelivered, lambda address: address.channel).items():
+        failing = [address for address in addresses if address.problem is not None]
         yield Incident(
-            "notification", channel, len(own), to_datetime(min(one.since for one in own)), "warning",
-            f"Notifications by {channel} do not reach {count(len(own), 'address', 'addresses')}",
+            "notification", channel, len(addresses), to_datetime(min(address.since for address in addresses)), "warning",
+            f"Notifications by {channel} do not reach {count(len(addresses), 'address', 'addresses')}",
             f"'osp reach {failing[0].owner} --test' tries again" if failing else "start 'osp serve' with this channel",
-            "settings", "; ".join(f"{one.owner} by {channel}: {one.problem}" for one in failing[:_NAMED]),
+            "settings", "; ".join(f"{address.owner} by {channel}: {address.problem}" for address in failing[:_NAMED]),
             fails_doctor=bool(failing) and channel != PUSH,
         )  # fmt: skip
 

@@ -1,4 +1,9 @@
-"""`Survey`: the facts in which incidents are found, from one snapshot. Its cost does not grow with history."""
+"""`Survey`: a health snapshot, with all the facts in which `rules.py` finds incidents.
+
+The facts are read from one snapshot of the database, so they agree with each other, and the rules need no I/O. The
+console, the metrics and `watch.py` read them often, so the cost must not grow with the number of old runs.
+`take_survey` is the entry point.
+"""
 
 from __future__ import annotations
 
@@ -35,17 +40,25 @@ from osprotocol.protocol.schedule import ScheduleInfo
 from osprotocol.protocol.webhook import WebhookInfo
 
 _REQUEST_GROUPS: Final = 100
+"""How many groups of open requests are normally checked. A group has the same workflow, approvers, rules and votes."""
 _NOTABLE_LOG_BYTES: Final = 64 << 20
 """Sixteen times the usual size of SQLite's write-ahead log."""
 _SMALL_TABLES: Final = (
     "holders_with_children", "unsuccessful_workflows", "duration_buckets", "all_webhooks", "all_receivers",
     "all_addresses", "next_notifications",
 )  # fmt: skip
+"""The cheap queries without arguments that `read_survey` prefetches."""
 _errors: Final = ErrorLog("osprotocol.server")
 
 
 class Shortage(NamedTuple):
-    """Open requests that too few people can answer."""
+    """A group of alike open requests that too few people can answer.
+
+    Attributes:
+        request_id: one of the requests, as an example.
+        requests: how many requests the group has.
+        since: when the oldest request was opened.
+    """
 
     request_id: str
     workflow: str
@@ -55,7 +68,13 @@ class Shortage(NamedTuple):
 
 
 class Undelivered(NamedTuple):
-    """An address whose notifications fail. Without a `problem`, they are due and no server has tried them."""
+    """An address that notifications do not reach.
+
+    Attributes:
+        owner: the name of the user or group.
+        since: when the failures began, or when the notifications became due.
+        problem: why the last try failed; None if notifications are overdue and no server has tried to send them.
+    """
 
     channel: str
     owner: str
@@ -65,14 +84,21 @@ class Undelivered(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Survey:
-    """The state of an installation.
+    """The health of an installation at one instant.
 
     Attributes:
-        workers: those that are alive; None if that is unknown.
-        jams: the runs that a worker has reported as stuck, with its reason.
-        losses: the stored runs of the last hour that failed, expired or timed out.
-        tallies: see `_store/tallies.py`.
-        receivers: the workflow that each starts, if any.
+        queues: the statistics of each workflow in each queue.
+        workers: the live workers; None if they are unknown.
+        served_queues: the queues that a live worker serves.
+        deadlocks: the cycles of runs that wait for each other's slots under limits.
+        jams: the runs that a worker has reported as blocking each other, each with the worker's explanation.
+        silences: the runs whose steps have recorded nothing for a while.
+        shortages: the open requests that too few people can answer.
+        losses: counts of the stored runs that failed, expired or timed out in the last hour and were not retried.
+        tallies: counts of the recent failures that have no row of their own; see `_store/tallies.py`.
+        receivers: by name, the workflow that each receiver of incoming webhooks starts; None if it starts none.
+        webhooks: the outgoing webhooks.
+        undelivered: the addresses that notifications do not reach.
         held_log_bytes: how much of SQLite's write-ahead log a reader keeps from being reused; 0 if it is little.
     """
 
@@ -93,42 +119,47 @@ class Survey:
     held_log_bytes: int = 0
 
     def limited_to(self, workflows: Collection[str] | None) -> Survey:
-        """Return only what concerns some workflows; with None, everything."""
+        """Return a copy with only the facts about `workflows`; with None, the snapshot itself.
+
+        The copy has no webhooks, undelivered notifications or log size, because those belong to no workflow.
+        """
         if workflows is None:
             return self
-        own = set(workflows)
+        visible = set(workflows)
         return Survey(
             self.at,
-            queues=[one for one in self.queues if one.workflow in own],
-            workers=[one for one in self.workers or () if own & {*one.workflows, *one.child_workflows}],
+            queues=[lane for lane in self.queues if lane.workflow in visible],
+            workers=[worker for worker in self.workers or () if visible & {*worker.workflows, *worker.child_workflows}],
             served_queues=self.served_queues,
-            schedules=[one for one in self.schedules if one.workflow in own],
-            deadlocks=[cycle for cycle in self.deadlocks if all(one.workflow in own for one in cycle)],
-            jams=[(run, reason) for run, reason in self.jams if run.workflow in own],
-            silences=[one for one in self.silences if one.workflow in own],
-            shortages=[one for one in self.shortages if one.workflow in own],
-            losses=[one for one in self.losses if one.subject in own],
-            tallies=[one for one in self.tallies if self.workflow_of(one) in own],
+            schedules=[schedule for schedule in self.schedules if schedule.workflow in visible],
+            deadlocks=[cycle for cycle in self.deadlocks if all(holder.workflow in visible for holder in cycle)],
+            jams=[(run, reason) for run, reason in self.jams if run.workflow in visible],
+            silences=[silence for silence in self.silences if silence.workflow in visible],
+            shortages=[shortage for shortage in self.shortages if shortage.workflow in visible],
+            losses=[tally for tally in self.losses if tally.subject in visible],
+            tallies=[tally for tally in self.tallies if self.workflow_of(tally) in visible],
             receivers=self.receivers,
         )
 
     def workflow_of(self, tally: Tally) -> str | None:
-        """Return the workflow that a tally concerns, if any."""
+        """Return the workflow that a tally concerns; None if its subject is a receiver that starts no workflow."""
         return self.receivers.get(tally.subject) if tally.kind in ("refused", "skipped") else tally.subject
 
 
 async def take_survey(
     database: Database, *, is_thorough: bool = False, workflows: Collection[str] | None = None
 ) -> Survey:
-    """Read a survey of some workflows, or of everything.
+    """Return a current health snapshot of `workflows`; None means the whole installation.
 
-    Unless it `is_thorough`, it checks only the largest groups of open requests.
+    Unless `is_thorough` is set, only the `_REQUEST_GROUPS` largest groups of open requests are checked.
     """
-    is_alive, groups = database.observe_workers(), ALL_ROWS if is_thorough else _REQUEST_GROUPS
-    survey = await database.read(lambda reader: read_survey(reader, database.clock.now(), is_alive, groups, workflows))
+    is_alive, max_groups = database.observe_workers(), ALL_ROWS if is_thorough else _REQUEST_GROUPS
+    survey = await database.read(
+        lambda reader: read_survey(reader, database.clock.now(), is_alive, max_groups, workflows)
+    )
     if workflows is not None:
         return survey.limited_to(workflows)
-    # After the snapshot, which would itself hold the log.
+    # Measure after the read above has ended, because that read would itself hold the log.
     return replace(survey, held_log_bytes=await database.held_log_bytes(_NOTABLE_LOG_BYTES))
 
 
@@ -136,36 +167,57 @@ def read_survey(
     reader: Reader,
     now: int,
     is_alive: Callable[[int], bool],
-    groups: int = ALL_ROWS,
+    max_groups: int = ALL_ROWS,
     workflows: Collection[str] | None = None,
 ) -> Survey:
-    """Return the survey at an instant, with at most so many `groups` of open requests and the queues of `workflows`."""
+    """Return the health snapshot as of `now`, without `held_log_bytes`.
+
+    Args:
+        reader: reads the database.
+        now: the current instant.
+        is_alive: returns whether the worker with a key is alive.
+        max_groups: how many groups of open requests to check.
+        workflows: limits only `queues`. The caller filters the rest with `Survey.limited_to`.
+    """
     rows = reader.rows_for_display
-    of_workers, of_requests = ("all_workers", (limits.PAGE_SIZE,)), ("alike_requests", (groups,))
-    needs = of_workers, of_requests, ("silent_runs", (now - SILENT_US,)), ("find_setting", (tallies.SETTING,))
+    workers_query, requests_query = ("all_workers", (limits.PAGE_SIZE,)), ("alike_requests", (max_groups,))
+    needs = workers_query, requests_query, ("silent_runs", (now - SILENT_US,)), ("find_setting", (tallies.SETTING,))
+    # Prefetch, in one round trip, what the code below is known to read.
     reader.fetch(
         [
             *initial_queries(now, workflows),
             *needs,
             ("any_user", ('%"approver"%',)),
-            *((one, ()) for one in _SMALL_TABLES),
+            *((peer, ()) for peer in _SMALL_TABLES),
         ]
     )
-    peers = [one for one in map(Peer._make, rows("living_workers")) if is_alive(one.key)]
-    workers = [one for row in rows(*of_workers) if (one := worker_info(row, now, is_alive)).status == "alive"]
-    jammed = {run_id: reason for peer in peers for run_id, reason in starved_runs_in(peer.accepts).items()}
-    responsive = {peer.id for peer in peers} - {one.id for one in workers if one.blocked_since}
+    peers = [worker for worker in map(Peer._make, rows("living_workers")) if is_alive(worker.key)]
+    workers = [query for row in rows(*workers_query) if (query := worker_info(row, now, is_alive)).status == "alive"]
+    # Each worker publishes its jammed runs in the column `accepts` of its row.
+    jam_reason_by_run_id = {
+        run_id: reason for peer in peers for run_id, reason in starved_runs_in(peer.accepts).items()
+    }
+    # The runs of a blocked worker, like jammed runs, have their own incident and must not also count as silent.
+    responsive_ids = {peer.id for peer in peers} - {worker.id for worker in workers if worker.blocked_since}
     roster = Roster(reader.query, now)
-    parts: dict[str, Callable[[], Any]] = {  # they share their round trips
+    read_by_field: dict[
+        str, Callable[[], Any]
+    ] = {  # These are functions, so that `read_all` can share their round trips.
         "queues": lambda: read_queues(reader, now, is_alive, workflows),
         "schedules": lambda: all_schedules(reader, now),
         "deadlocks": lambda: all_cycles(reader),
         "jams": lambda: [
-            (run, jammed[run.id]) for run in reader.read_all(reader.find, list(jammed)) if run is not None
+            (run, jam_reason_by_run_id[run.id])
+            for run in reader.read_all(reader.find, list(jam_reason_by_run_id))
+            if run is not None
         ],
-        "silences": lambda: [one for one in read_silences(reader, now, responsive) if one.run_id not in jammed],
+        "silences": lambda: [
+            silence
+            for silence in read_silences(reader, now, responsive_ids)
+            if silence.run_id not in jam_reason_by_run_id
+        ],
         "shortages": lambda: [
-            *filter(None, reader.read_all(lambda row: _shortage(reader, roster, *row), rows(*of_requests)))
+            *filter(None, reader.read_all(lambda row: _shortage(reader, roster, *row), rows(*requests_query)))
         ],
         "losses": lambda: list(_losses(reader, now)),
         "webhooks": lambda: all_info(reader),
@@ -174,38 +226,53 @@ def read_survey(
     return Survey(
         to_datetime(now),
         workers=workers,
-        served_queues={queue for one in workers for queue in one.queues},
+        served_queues={queue for worker in workers for queue in worker.queues},
         tallies=tallies.read_tallies(reader.query, now),
-        receivers={one.name: one.workflow for one in map(Receiver._make, rows("all_receivers"))},
-        **dict(zip(parts, reader.read_all(lambda read: read(), list(parts.values())), strict=True)),
+        receivers={receiver.name: receiver.workflow for receiver in map(Receiver._make, rows("all_receivers"))},
+        **dict(zip(read_by_field, reader.read_all(lambda read: read(), list(read_by_field.values())), strict=True)),
     )
 
 
 def _losses(reader: Reader, now: int) -> Iterator[Tally]:
-    spans = [(name, status, now - QUIET_US) for name, status in reader.rows_for_display("unsuccessful_workflows")]
+    """Yield the counts of stored top-level runs that recently failed, expired or timed out, and were not retried."""
+    spans = [
+        (workflow, status, now - QUIET_US) for workflow, status in reader.rows_for_display("unsuccessful_workflows")
+    ]
     reader.prefetch("recent_losses", spans)
-    for name, *span in spans:
-        for by, *numbers in reader.rows_for_display("recent_losses", (name, *span)):
-            yield Tally(KIND_BY_CANCELLER.get(by, "failed"), name, *numbers)
+    for workflow, *span in spans:
+        for cancelled_by, *instants_and_count in reader.rows_for_display("recent_losses", (workflow, *span)):
+            yield Tally(KIND_BY_CANCELLER.get(cancelled_by, "failed"), workflow, *instants_and_count)
 
 
-def _shortage(reader: Reader, roster: Roster, id: str, workflow: str, requests: int, since: int) -> Shortage | None:
-    [request] = map(RequestState._make, reader.rows_for_display("request_by_id", (id,)))
-    with suppress(CorruptDatabaseError):  # lists show it as damaged, and it must not hide the others
+def _shortage(
+    reader: Reader, roster: Roster, request_id: str, workflow: str, requests: int, since: int
+) -> Shortage | None:
+    """Return the shortage of a group of requests, judged by the one with `request_id`; None if it has none."""
+    [request] = map(RequestState._make, reader.rows_for_display("request_by_id", (request_id,)))
+    with suppress(CorruptDatabaseError):  # A damaged request must not hide the others.
         if problem := roster.shortage(request, workflow):
-            return Shortage(id, workflow, requests, since, problem)
+            return Shortage(request_id, workflow, requests, since, problem)
     return None
 
 
 def _undelivered(reader: Reader, now: int) -> Iterator[Undelivered]:
+    """Yield the addresses that are failing, or whose notifications have been sendable for over `SILENT_US`."""
+    # A `Pace` has a destination's failures, and the instant before which nothing may be sent there.
     paces = pace_by_address(reader.query)
-    due = {address: max(at, paces.get(address, Pace()).next_at) for address, at in reader.rows("next_notifications")}
-    since = {address: at for address, at in due.items() if at < now - SILENT_US}
-    since |= {address: pace.failing_since for address, pace in paces.items() if pace.failing_since is not None}
-    if since:
+    sendable_at_by_id = {
+        destination_id: max(at, paces.get(destination_id, Pace()).next_at)
+        for destination_id, at in reader.rows("next_notifications")
+    }
+    since_by_id = {destination_id: at for destination_id, at in sendable_at_by_id.items() if at < now - SILENT_US}
+    since_by_id |= {
+        destination_id: pace.failing_since for destination_id, pace in paces.items() if pace.failing_since is not None
+    }
+    if since_by_id:
         reader.fetch([("all_users", ()), ("all_reach", ()), ("all_devices", ()), ("find_setting", (CHANNELS_SETTING,))])
         recipients = Recipients(reader, now, errors=_errors)
-        for one in recipients.all_destinations():
-            if one.id in since:
-                owner = recipients.name_of(one.owner) or one.owner
-                yield Undelivered(one.channel, owner, since[one.id], paces.get(one.id, Pace()).problem)
+        for destination in recipients.all_destinations():
+            if destination.id in since_by_id:
+                owner = recipients.name_of(destination.owner) or destination.owner
+                yield Undelivered(
+                    destination.channel, owner, since_by_id[destination.id], paces.get(destination.id, Pace()).problem
+                )

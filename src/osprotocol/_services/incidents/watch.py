@@ -1,4 +1,10 @@
-"""`IncidentWatch`: looks for incidents on behalf of the destinations that subscribe to problems."""
+"""`IncidentWatch`: checks for incidents periodically, so that subscribers can be notified of them.
+
+A *destination* is one address of a user or group in one channel, and can subscribe to problems.
+`NotificationDispatcher` calls `check` after its scans, `news_for` to learn what to send to a destination, and
+`record_sent` once the message has arrived. `episodes.py` stores what each destination has been sent, and decides when
+the start or end of an incident is worth a message.
+"""
 
 from __future__ import annotations
 
@@ -18,13 +24,14 @@ from osprotocol._store.interface import Reader
 
 _INTERVAL_US: Final = 15 * US_PER_S
 _PAUSE_PER_CHECK: Final = 20
+"""Checks are at least this many times as far apart as the last snapshot took, which bounds the database's load."""
 
 
 class IncidentWatch:
-    """One server's view of the incidents.
+    """The incidents that this server found at its last check, for each destination.
 
     Attributes:
-        due_at: when `check` reads them again.
+        due_at: the instant from which `check` looks for incidents again.
     """
 
     def __init__(self, database: Database) -> None:
@@ -33,35 +40,40 @@ class IncidentWatch:
         self._incidents: dict[str, Sequence[Incident]] = {}
 
     async def check(self, recipients: Recipients) -> bool:
-        """If that is due, find the incidents and update the episodes. Return whether it was."""
+        """Find the current incidents and store their changes, if a check is due. Return whether it was due."""
         database, now = self._database, self._database.clock.now()
+        # If the clock has gone back to before the last check, a check is due.
         if self._checked_at <= now < self.due_at:
             return False
+        # Set these first, so that a failed check is not repeated at once and leaves no outdated incidents to send.
         self._checked_at, self.due_at, self._incidents = now, now + _INTERVAL_US, {}
-        found: dict[str, Sequence[Incident]] = {}
+        incidents_by_destination: dict[str, Sequence[Incident]] = {}
         survey = await take_survey(database)
         self.due_at = max(self.due_at, now + _PAUSE_PER_CHECK * (database.clock.now() - now))
-        for one in recipients.problem_destinations:
-            user = recipients.user_of(one.owner)
+        for destination in recipients.problem_destinations:
+            user = recipients.user_of(destination.owner)
+            # An owner that is not a user, such as a group, sees all workflows but is no admin.
             workflows, is_admin = (None, False) if user is None else (user.workflows, "admin" in user.roles)
-            found[one.id] = find_incidents(survey, workflows, is_admin=is_admin)
-        addresses = list(found)
-        stored = await database.read(lambda one: one.read_all(partial(episodes.read_episodes, one.query), addresses))
-        for address, known in zip(addresses, stored, strict=True):
-            change = partial(episodes.observed, incidents=found[address], now=now)
-            if change(known) != known:
-                await database.commit(partial(episodes.update, address=address, change=change))
-        self._incidents = found
+            incidents_by_destination[destination.id] = find_incidents(survey, workflows, is_admin=is_admin)
+        destination_ids = list(incidents_by_destination)
+        stored = await database.read(
+            lambda reader: reader.read_all(partial(episodes.read_episodes, reader.query), destination_ids)
+        )
+        for destination_id, previous in zip(destination_ids, stored, strict=True):
+            change = partial(episodes.observed, incidents=incidents_by_destination[destination_id], now=now)
+            if change(previous) != previous:
+                await database.commit(partial(episodes.update, address=destination_id, change=change))
+        self._incidents = incidents_by_destination
         return True
 
     def news_for(self, reader: Reader, destination: Destination) -> list[Problem]:
-        """Return what a destination has to be told, as of the last check."""
+        """Return the starts and ends of incidents that have yet to be sent to a destination, as of the last check."""
         incidents = self._incidents.get(destination.id)
         if incidents is None or not destination.wants_problems:
             return []
         return episodes.news_in(episodes.read_episodes(reader.query, destination.id), incidents, self._checked_at)
 
     async def record_sent(self, destination: Destination, news: Sequence[Problem]) -> None:
-        """Record that a destination has been told."""
+        """Record that the result of `news_for` has reached a destination, so that it is not sent again."""
         change = partial(episodes.after_sending, news=news)
         await self._database.commit(partial(episodes.update, address=destination.id, change=change))
