@@ -1,4 +1,10 @@
-"""`Addresses`: where users and groups are notified, and which approvers no notification reaches."""
+"""`Addresses`: edits where users and groups are notified, and finds the approvers that no notification reaches.
+
+A *channel* is a way of sending that the server is configured with, such as mail or Slack. An address's *owner* is a
+user, a group with its ``@``, or `EVERYBODY`, whose addresses get the requests that name no approver. A *destination* is
+one owner's address in one channel, or a device for push notifications (`recipients.py`). A `Reach` is an owner's
+addresses as the API shows them.
+"""
 
 from __future__ import annotations
 
@@ -36,12 +42,13 @@ from osprotocol.protocol.request import Request
 _MAIL: Final = re.compile(r"[A-Za-z0-9.!#$%&'*+/=?^_`{|}~-]{1,64}@[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)*")
 """What browsers accept as an e-mail address."""
 _OTHER: Final = re.compile(r"(?=[@._+#-]*[A-Za-z0-9])[A-Za-z0-9@._+#-]+")
-"""It is inserted into the channel's URL, so it must not be able to redirect that URL."""
+"""Any other address. It is inserted into the channel's URL, so it must not be able to redirect that URL."""
 _FORMAT_BY_KIND: Final[dict[Kind, tuple[re.Pattern[str], str]]] = {
     "mail": (_MAIL, "an e-mail address"),
     "address": (_OTHER, "letters, digits and @ . _ + # -"),
     "slack": (slack.SLACK_ID, "the ID of a member or channel, such as U012AB3CD"),
 }
+"""For each kind of channel that takes an address: the pattern, and its description for an error."""
 _ADDRESS_CHARACTERS: Final = 254
 
 
@@ -52,7 +59,7 @@ class Addresses:
         self._database = database
 
     async def set_channels(self, kinds: dict[str, Kind]) -> None:
-        """Replace the channels that users can choose. An empty mapping leaves them as they are."""
+        """Store the kind of each channel that users can choose, by name. An empty mapping changes nothing."""
         if kinds:
             value = encode(kinds)
             await self._database.write(lambda transaction: transaction.execute("put_setting", CHANNELS_SETTING, value))
@@ -106,11 +113,12 @@ class Addresses:
                 "addresses", f"{len(addresses)} addresses are over the limit ADDRESSES_PER_PERSON = {limit}"
             )
         await self._database.write(lambda transaction: _replace_addresses(transaction, owner, addresses, by))
+        # Wake this process's dispatcher, which notifies the new addresses.
         self._database.wake_subscribers()
         return await self.get(owner)
 
     async def unreached_approvers(self) -> list[str]:
-        """Return the approvers, and possibly `EVERYBODY`, who have no destination. Empty without channels."""
+        """Return the approvers, and possibly `EVERYBODY`, who have no destination; nobody if there are no channels."""
 
         def read(reader: Reader) -> list[str]:
             recipients = self._recipients(reader)
@@ -119,7 +127,7 @@ class Addresses:
         return await self._database.read_small(read)
 
     async def unknown_approvers(self) -> list[str]:
-        """Return the names in open requests for which no user can answer. Empty if no user is an approver."""
+        """Return the names in open requests for which no user can answer; none if no user is an approver."""
 
         def read(reader: Reader) -> list[str]:
             recipients = self._recipients(reader)
@@ -129,8 +137,10 @@ class Addresses:
         return await self._database.read_small(read)
 
     async def unreached(self, request: Request) -> list[str]:
-        """Return an open request's remaining approvers who have no destination. Empty without channels."""
-        answered = {identity(name) for one in request.responses for name in (one.by, one.on_behalf_of) if name}
+        """Return an open request's remaining approvers who have no destination; nobody if there are no channels."""
+        answered = {
+            identity(name) for response in request.responses for name in (response.by, response.on_behalf_of) if name
+        }
         names = [name for name in now_asked(request) or (EVERYBODY,) if identity(name) not in answered]
 
         def read(reader: Reader) -> list[str]:
@@ -144,36 +154,42 @@ class Addresses:
 
 
 def _replace_addresses(transaction: Transaction, owner: str, addresses: Sequence[Address], by: str) -> None:
+    """Check and store an owner's addresses, and update the state that depends on them."""
     name, owner = _resolve_owner(transaction.rows, owner)
-    channels, members = read_channels(transaction.rows), set[str]()
+    channels, slack_members = read_channels(transaction.rows), set[str]()
     for address in addresses:
         _check(address, channels)
         if slack.is_member(address.channel, address.to):
             if is_person(owner) and set(slack.owners_of_member(transaction.rows, address.to)) - {owner}:
                 raise InvalidOptionError("address", f"{address.to} is the Slack account of another user")
-            members.add(address.to)
-    stored_by_id = {Destination(owner, one.channel, one.to).id: one.to_wire() for one in addresses}
-    confirmed = members.intersection(slack.confirmed_accounts(transaction.rows, owner))
+            slack_members.add(address.to)
+    # Keying by destination removes duplicates.
+    stored_by_id = {Destination(owner, address.channel, address.to).id: address.to_wire() for address in addresses}
+    # A Slack account that the user has proved to own stays confirmed only if it is still among the addresses.
+    confirmed = slack_members.intersection(slack.confirmed_accounts(transaction.rows, owner))
     slack.set_confirmed(transaction, owner, confirmed, by=by)
     for member in confirmed:
         stored_by_id[Destination(owner, slack.SLACK, member).id][slack.CONFIRMED] = True
     transaction.execute("put_reach", owner, encode(list(stored_by_id.values())))
+    # Delete the rate limit and failure state of the owner's removed and failing destinations. A destination's id is a
+    # JSON list that begins with its owner.
     for destination_id, pace in outbox.pace_by_address(transaction.rows).items():
         destination_owner, *_ = decode(destination_id)
         if destination_owner == owner and (pace.failures or destination_id not in stored_by_id):
-            transaction.execute("delete_address", destination_id)  # a failing address is tried again at once
+            transaction.execute("delete_address", destination_id)  # A failing address is then tried again at once.
             if destination_id not in stored_by_id:
                 problems.forget(transaction, destination_id)
     run_results.update_subscription(transaction)
-    detail = {"owner": name, "channels": [one.channel for one in addresses]}
+    detail = {"owner": name, "channels": [address.channel for address in addresses]}
     transaction.audit("reach.set", acting.get(), None, detail, by=by)
 
 
 def _check(address: Address, channels: dict[str, Kind]) -> None:
+    """Raise `InvalidOptionError` unless the address's channel exists and the address has that channel's format."""
     kind = channels.get(address.channel)
     if kind is None:
-        known = f"channels are {', '.join(channels)}" if channels else "start 'osp serve' with OSP_CHANNEL_... first"
-        raise InvalidOptionError("channel", f"{address.channel[:40]!r} does not exist; {known}")
+        hint = f"channels are {', '.join(channels)}" if channels else "start 'osp serve' with OSP_CHANNEL_... first"
+        raise InvalidOptionError("channel", f"{address.channel[:40]!r} does not exist; {hint}")
     if kind == "fixed" and address.to:
         raise InvalidOptionError("address", f"must be empty, because {address.channel} always leads to the same place")
     if kind == "fixed":
@@ -197,26 +213,31 @@ def _resolve_owner(fetch: Query, owner: str) -> tuple[str, str]:
 
 
 def _reach(reader: Reader, recipients: Recipients, owner: str, name: str) -> Reach:
+    """Return an owner's addresses with their failures. `owner` is the identity, and `name` the name to display."""
     # Devices are left out: each is added and removed in its own browser.
-    destinations = [one for one in recipients.destinations_of(owner) if one.channel != PUSH]
+    destinations = [destination for destination in recipients.destinations_of(owner) if destination.channel != PUSH]
     failing = list[FailingAddress]()
-    for one in destinations:
-        pace = outbox.read_pace(reader.query, one.id)
+    for destination in destinations:
+        pace = outbox.read_pace(reader.query, destination.id)
         if pace.failing_since is not None:
             since, problem = to_datetime(pace.failing_since), pace.problem or ""
-            failing.append(FailingAddress(channel=one.channel, to=one.to, since=since, problem=problem))
+            failing.append(FailingAddress(channel=destination.channel, to=destination.to, since=since, problem=problem))
     addresses = [
         Address(
-            channel=one.channel,
-            to=one.to,
-            after_ms=one.after_us // US_PER_MS,
-            outcomes=one.wants_results,
-            problems=one.wants_problems,
+            channel=destination.channel,
+            to=destination.to,
+            after_ms=destination.after_us // US_PER_MS,
+            outcomes=destination.wants_results,
+            problems=destination.wants_problems,
         )
-        for one in destinations
+        for destination in destinations
     ]
     confirmed = slack.confirmed_accounts(reader.query, owner)
-    members = [one.to for one in destinations if slack.is_member(one.channel, one.to) and is_person(owner)]
+    members = [
+        destination.to
+        for destination in destinations
+        if slack.is_member(destination.channel, destination.to) and is_person(owner)
+    ]
     return Reach(
         owner=name,
         addresses=tuple(addresses),

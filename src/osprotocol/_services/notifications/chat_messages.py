@@ -1,4 +1,9 @@
-"""The list of chat messages that show a request, and are updated when the request changes."""
+"""Tracks the chat messages that show a request, so that they can be edited when the request changes.
+
+Otherwise a Slack message would keep offering its buttons after the request was decided. `server/channels/slack/` calls
+`track` after it has posted or edited a message, and `outdated_messages` to find those to edit. The whole list is one
+JSON setting, so each change takes a lock and rewrites it.
+"""
 
 from __future__ import annotations
 
@@ -16,17 +21,17 @@ _SETTING: Final = "posts"
 _MAX_TRACKED: Final = 1_000
 """Only the newest messages are updated. A vote from an older one is checked like any other."""
 GONE: Final = "gone"
-"""The state of a deleted request."""
+"""The value of `ChatMessage.shown` for a request that was deleted."""
 
 
 class ChatMessage(NamedTuple):
-    """A posted message.
+    """A posted message. It is stored as a JSON array of these fields, in this order.
 
     Attributes:
-        request: the id of the request that it shows.
-        channel, id: its location, in the chat's own ids.
-        person: the only user who sees it; None if others do too.
-        shown: the state of the request that it shows; see `state_of`.
+        request: the id of the request that the message shows.
+        channel, id: the chat service's ids of the conversation and of the message.
+        person: the only user who sees the message; None if others do too.
+        shown: the request's state when the message was last written, from `state_of`, or `GONE`.
     """
 
     request: str
@@ -38,28 +43,29 @@ class ChatMessage(NamedTuple):
 
 def state_of(request: RequestState) -> str:
     """Return a text that changes whenever the message about a request must change."""
+    # `responses` is JSON text, whose length changes with each vote.
     return f"{request.status} {request.revision} {len(request.responses)}"
 
 
 def outdated_messages(reader: Reader) -> list[ChatMessage]:
     """Return the tracked messages whose request has changed."""
     messages = _tracked(reader.query)
-    rows = reader.query("requests_by_ids", encode([one.request for one in messages])) if messages else []
+    rows = reader.query("requests_by_ids", encode([message.request for message in messages])) if messages else []
     state_by_request = {request.id: state_of(request) for request in map(RequestState._make, rows)}
-    return [one for one in messages if one.shown != state_by_request.get(one.request, GONE)]
+    return [message for message in messages if message.shown != state_by_request.get(message.request, GONE)]
 
 
 def track(transaction: Transaction, message: ChatMessage) -> None:
-    """Keep a message up to date from now on, or record the state that it now shows."""
+    """Start tracking a message, or replace its entry to record the state that it now shows."""
     transaction.lock(_SETTING)
     _store(transaction, [*_others(transaction, message), message])
 
 
 def track_if_missing(transaction: Transaction, message: ChatMessage) -> None:
-    """Track a message again that may have dropped off the list."""
+    """Track a message unless it is already tracked. An old message may have dropped off the list."""
     transaction.lock(_SETTING)
     tracked = _tracked(transaction.rows)
-    if not any((one.channel, one.id) == (message.channel, message.id) for one in tracked):
+    if not any((other.channel, other.id) == (message.channel, message.id) for other in tracked):
         _store(transaction, [*tracked, message])
 
 
@@ -70,12 +76,13 @@ def untrack(transaction: Transaction, message: ChatMessage) -> None:
 
 
 def _tracked(fetch: Query) -> list[ChatMessage]:
-    return [ChatMessage._make(one) for one in decode_or(read_setting(fetch, _SETTING) or "[]", list, [])]
+    return [ChatMessage._make(fields) for fields in decode_or(read_setting(fetch, _SETTING) or "[]", list, [])]
 
 
 def _others(transaction: Transaction, message: ChatMessage) -> list[ChatMessage]:
-    return [one for one in _tracked(transaction.rows) if (one.channel, one.id) != (message.channel, message.id)]
+    """Return all tracked messages except this one."""
+    return [other for other in _tracked(transaction.rows) if (other.channel, other.id) != (message.channel, message.id)]
 
 
 def _store(transaction: Transaction, messages: Iterable[ChatMessage]) -> None:
-    transaction.execute("put_setting", _SETTING, encode([list(one) for one in messages][-_MAX_TRACKED:]))
+    transaction.execute("put_setting", _SETTING, encode([list(message) for message in messages][-_MAX_TRACKED:]))

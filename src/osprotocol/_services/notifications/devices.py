@@ -1,4 +1,8 @@
-"""`Devices`: the browsers that receive a user's push notifications, also while no page is open."""
+"""`Devices`: the browsers that receive a user's push notifications, even while no page is open.
+
+With Web Push, a browser subscribes at its vendor's push service, and gives the server a URL to post to and keys to
+encrypt with. This module stores those subscriptions, and `server/outbound/push.py` sends to them.
+"""
 
 from __future__ import annotations
 
@@ -21,12 +25,12 @@ class Device(NamedTuple):
     """A browser's Web Push subscription.
 
     Attributes:
-        id: derived from the endpoint.
-        owner: the identity of the user who is notified.
-        name: for display.
+        id: the start of the endpoint's hash, so that a browser that subscribes again replaces its row.
+        owner: the identity (normalized name) of the user who is notified.
+        name: the device's name, for display.
         endpoint: the URL at the browser vendor's push service.
-        key: the public key, and `auth` its authentication secret, as browsers encode them.
-        created_at: when the user added it.
+        key, auth: the subscription's public key and authentication secret, as browsers encode them.
+        created_at: when the user added the device.
     """
 
     id: str
@@ -60,16 +64,18 @@ class Devices:
         if not endpoint.startswith("https://"):
             raise InvalidOptionError("endpoint", "must be a URL with https")
         check_url(endpoint, is_private=False)
-        id = hash_of(endpoint)[:_ID_CHARACTERS]
+        device_id = hash_of(endpoint)[:_ID_CHARACTERS]
 
         def add(transaction: Transaction) -> None:
-            _, found = find_user(transaction.rows, user)
-            owner = identity(found.name)
-            others = [one for one in map(Device._make, transaction.rows("devices_of", owner)) if one.id != id]
+            _, user_info = find_user(transaction.rows, user)
+            owner = identity(user_info.name)
+            others = [
+                device for device in map(Device._make, transaction.rows("devices_of", owner)) if device.id != device_id
+            ]
             if len(others) >= limits.DEVICES_PER_PERSON:
                 limit = f"at most DEVICES_PER_PERSON = {limits.DEVICES_PER_PERSON} are allowed; remove one first"
                 raise InvalidOptionError("devices", limit)
-            transaction.execute("put_device", id, owner, name, endpoint, key, auth, transaction.now)
+            transaction.execute("put_device", device_id, owner, name, endpoint, key, auth, transaction.now)
             transaction.audit("device.add", acting.get(), None, {"device": name}, by=user)
 
         await self._database.write(add)

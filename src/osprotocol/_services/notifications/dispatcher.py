@@ -1,4 +1,15 @@
-"""`NotificationDispatcher`: fills the outbox from open requests and run results, and sends the digests that are due."""
+"""`NotificationDispatcher`: the background job that fills the notification outbox and sends what is due.
+
+Each call of `work` has three stages:
+
+1. Scan (`_find_work`): compare the open requests with the outbox, and read new run results from the journal.
+2. Store (`_store`): write the differences to the outbox, and scan again until there are none.
+3. Send (`_deliver`): in a task for each due destination, claim it, send one message, and record the result.
+
+A *destination* is one address of a user or group in one channel, and a variable called `address` holds its id. A
+*digest* is the content of one message: everything that is due there. `outbox.py` has the rows, the claims and the rate
+limits.
+"""
 
 from __future__ import annotations
 
@@ -24,9 +35,10 @@ from osprotocol._tracing.error_log import is_outage
 from osprotocol._values.json import encode
 
 Send = Callable[[Digest], Awaitable[str | None]]
-"""Sends a digest. Returns why it did not arrive, or None. It may also raise `RetryLaterError`."""
+"""Sends a digest, and returns why it did not arrive; None if it did. It may also raise `RetryLaterError`."""
 
 CHANNEL_CONCURRENCY: Final = 4
+"""How many messages this process sends through one channel at a time."""
 _ROWS_PER_COMMIT: Final = 100
 """Kept small, so that a commit does not delay runs."""
 _MAX_INCREMENTAL_EVENTS: Final = 10_000
@@ -34,12 +46,19 @@ _MAX_INCREMENTAL_EVENTS: Final = 10_000
 _SCAN_INTERVAL_US: Final = 60 * US_PER_S
 """The longest time between two scans: users, their groups and absences change without an event."""
 _GRACE_S: Final = 5.0
+"""How long `stop` waits for the messages in flight."""
 
 _log = logging.getLogger("osprotocol.server")
 
 
 class _Checkpoint(NamedTuple):
-    """Up to which event the outbox matches the open requests, and for which `Recipients.snapshot` and server."""
+    """How far the outbox is known to match the open requests, so that the next scan reads only what has changed.
+
+    Attributes:
+        event: the id of the newest event at the scan.
+        recipients: the `Recipients.snapshot` at the scan. If it changes, all requests are read again.
+        server: the database server that answered. After a failover, event ids may be reused.
+    """
 
     event: int
     recipients: tuple[object, ...]
@@ -50,14 +69,16 @@ class _Work(NamedTuple):
     """The result of a scan.
 
     Attributes:
-        new: the notifications to add.
-        closed: the runs that have notifications of closed requests.
-        results: the notifications of run results to add.
+        new: the notifications of open requests to add.
+        closed: the keys of the runs that still have notifications of closed requests, which are to be deleted.
+        results: the notifications of run results to add, with the new journal cursor; None if there is nothing to
+            store.
         has_more: the journal may have more results to read now.
         due: the destinations to which something can be sent now.
-        due_at: when something else is due.
-        checkpoint: where the next scan continues, once all of this is written.
-        with_incidents: the ids of the destinations that have to be told of an incident.
+        due_at: when to scan again at the latest.
+        checkpoint: where the next scan continues, once all of this is written; None if it must read everything.
+        recipients: the users and destinations that the scan saw.
+        with_incidents: the ids of the destinations that have yet to be notified of an incident's start or end.
     """
 
     new: list[Notification]
@@ -72,12 +93,13 @@ class _Work(NamedTuple):
 
 
 class NotificationDispatcher(BackgroundService):
-    """Notifies people. Several processes may run one each; only one at a time sends to a destination.
+    """Notifies people. Several processes may each run a dispatcher; only one at a time sends to a destination.
 
     Args:
-        database: has the requests and the outbox.
+        database: the database with the requests and the outbox.
         send: sends a digest.
-        channels: the names of this process's channels. Without any, the service does not start.
+        channels: the names of the channels through which this process can send. Without any, the service does not
+            start.
         watch: finds incidents.
         strict: people cannot approve a run that they started, unless they are named or nobody else could.
     """
@@ -101,19 +123,20 @@ class NotificationDispatcher(BackgroundService):
 
     async def work(self) -> int:
         """Update the outbox and start sending what is due. Return when to scan again."""
-        work = await self._scan(self._find_work)
+        scan = await self._scan(self._find_work)
         is_stale = False
-        if work.recipients.problem_destinations:
+        if scan.recipients.problem_destinations:
             with self._errors.guard("cannot look for incidents", unless=is_outage):
-                is_stale = await self._watch.check(work.recipients)
-        while await self._store(work) or is_stale:
-            work, is_stale = await self._scan(self._find_work), False
-        for destination in work.due:
+                # True means that the incidents were checked again, so the scan above may have missed some.
+                is_stale = await self._watch.check(scan.recipients)
+        while await self._store(scan) or is_stale:
+            scan, is_stale = await self._scan(self._find_work), False
+        for destination in scan.due:
             if destination.id not in self._task_by_address:
-                delivery = self._deliver(destination, has_incident=destination.id in work.with_incidents)
+                delivery = self._deliver(destination, has_incident=destination.id in scan.with_incidents)
                 task = self._task_by_address[destination.id] = start_task(delivery)
                 task.add_done_callback(partial(self._on_finished, destination.id))
-        return min(work.due_at, self._watch.due_at) if work.recipients.problem_destinations else work.due_at
+        return min(scan.due_at, self._watch.due_at) if scan.recipients.problem_destinations else scan.due_at
 
     async def drain(self) -> None:
         """Wait until every message in flight has arrived or failed."""
@@ -121,7 +144,7 @@ class NotificationDispatcher(BackgroundService):
             await asyncio.gather(*self._task_by_address.values(), return_exceptions=True)
 
     async def stop(self) -> None:
-        """Stop, after a grace time for messages in flight. A cancelled one is sent again when its claim expires."""
+        """Stop, after a grace period for messages in flight. A cancelled message is resent when its claim expires."""
         await super().stop()
         in_flight = list(self._task_by_address.values())
         if in_flight:
@@ -131,14 +154,15 @@ class NotificationDispatcher(BackgroundService):
     # --------------------------------------------------------------------- scanning
 
     def _find_work(self, reader: Reader) -> _Work:
-        """Compare the approvers of the open requests with the outbox, and read new results."""
+        """Return what to change in the outbox and which destinations are due. This only reads."""
         now = self._database.clock.now()
         recipients = Recipients(reader, now, errors=self._errors)
         newest_event = next((event_id for event_id, *_ in reader.rows_for_display("newest_events", (1,))), 0)
         checkpoint: _Checkpoint | None = _Checkpoint(newest_event, recipients.snapshot, reader.server)
-        stored, requests = self._read_changed(reader, recipients)
-        stored_revisions = {(row.request, row.address): row.revision for row in stored}
-        new, open_keys = list[Notification](), {0}
+        notifications, requests = self._read_changed(reader, recipients)
+        stored_revisions = {(row.request, row.address): row.revision for row in notifications}
+        # The request key 0 stands for the run itself, and never counts as a closed request.
+        new_notifications, open_keys = list[Notification](), {0}
         delayed_until = cache(partial(outbox.delayed_until, reader))
         for request in requests:
             open_keys.add(request.key)
@@ -148,41 +172,69 @@ class NotificationDispatcher(BackgroundService):
                 if is_outage(error):
                     raise
                 self._errors.report(f"cannot find whom the request in row {request.key} asks", error)
+                # Keep the old checkpoint, so that the next scan reads this request again.
                 checkpoint = self._checkpoint
                 continue
-            destinations = [one for owner in owners for one in recipients.destinations_of(owner)]
+            destinations = [destination for owner in owners for destination in recipients.destinations_of(owner)]
             if request.kind == "attention":
                 destinations += recipients.problem_destinations
-            for one in dict.fromkeys(destinations):
-                if one.channel in self._semaphore_by_channel and (
-                    stored_revisions.get((request.key, one.id), 0) < request.revision
+            for destination in dict.fromkeys(destinations):
+                # Notify once for each revision of a request, and leave the channels that this process lacks to other
+                # servers.
+                if destination.channel in self._semaphore_by_channel and (
+                    stored_revisions.get((request.key, destination.id), 0) < request.revision
                 ):
-                    due_at = delayed_until(request.run, request.key, now, one.after_us)
-                    new.append(Notification(request.run, request.key, one.id, request.revision, due_at))
-        closed = sorted({row.run for row in stored if row.revision and row.request not in open_keys})
-        due_at_by_address = {} if closed else dict(reader.rows("next_notifications"))
-        news = reader.read_all(partial(self._watch.news_for, reader), recipients.problem_destinations)
-        with_incidents = {one.id for one in compress(recipients.problem_destinations, news)}
+                    due_at = delayed_until(request.run, request.key, now, destination.after_us)
+                    new_notifications.append(
+                        Notification(request.run, request.key, destination.id, request.revision, due_at)
+                    )
+        # A row with revision 0 is a result, which must outlive its request.
+        runs_with_closed_requests = sorted(
+            {row.run for row in notifications if row.revision and row.request not in open_keys}
+        )
+        # Rows of closed requests would make their destinations look due. Another scan follows once they are deleted.
+        due_at_by_address = {} if runs_with_closed_requests else dict(reader.rows("next_notifications"))
+        incident_updates = reader.read_all(partial(self._watch.news_for, reader), recipients.problem_destinations)
+        with_incidents = {destination.id for destination in compress(recipients.problem_destinations, incident_updates)}
         due_at_by_address |= dict.fromkeys(with_incidents, now)
         due, due_at = self._find_due(reader, recipients.all_destinations(), due_at_by_address, with_incidents, now)
         results, has_more = run_results.read_batch(reader, self._journal, recipients, now, self._errors)
-        return _Work(new, closed, results, has_more, due, due_at, checkpoint, recipients, with_incidents)
+        return _Work(
+            new_notifications,
+            runs_with_closed_requests,
+            results,
+            has_more,
+            due,
+            due_at,
+            checkpoint,
+            recipients,
+            with_incidents,
+        )
 
     def _read_changed(self, reader: Reader, recipients: Recipients) -> tuple[list[Notification], list[OpenRequestRow]]:
-        """Return the notifications and open requests of the runs changed since the checkpoint; all if users changed."""
-        checkpoint, changed = self._checkpoint, None
+        """Return the notifications and open requests of the runs that have changed since the checkpoint.
+
+        Those of all runs are returned if there is no valid checkpoint, if there were too many events, or if runs were
+        deleted.
+        """
+        checkpoint, query_arguments = self._checkpoint, None
         if checkpoint is not None and (checkpoint.recipients, checkpoint.server) == (
             recipients.snapshot,
             reader.server,
         ):
-            runs = [run for (run,) in reader.rows("runs_of_events_after", (checkpoint.event, _MAX_INCREMENTAL_EVENTS))]
-            if len(runs) < _MAX_INCREMENTAL_EVENTS and 0 not in runs:  # an event of no run means that runs were deleted
-                changed = (encode(sorted(set(runs))),)
-        if changed is None:
+            run_keys = [
+                run_key
+                for (run_key,) in reader.rows("runs_of_events_after", (checkpoint.event, _MAX_INCREMENTAL_EVENTS))
+            ]
+            if (
+                len(run_keys) < _MAX_INCREMENTAL_EVENTS and 0 not in run_keys
+            ):  # an event of no run means that runs were deleted
+                query_arguments = (encode(sorted(set(run_keys))),)
+        if query_arguments is None:
             notifications, requests = reader.rows("all_notifications"), reader.rows("open_questions")
         else:
-            notifications = reader.rows("notifications_of_runs", changed)
-            requests = reader.rows("open_questions_of_runs", changed)
+            notifications = reader.rows("notifications_of_runs", query_arguments)
+            requests = reader.rows("open_questions_of_runs", query_arguments)
         return list(map(Notification._make, notifications)), list(map(OpenRequestRow._make, requests))
 
     def _find_due(
@@ -195,17 +247,22 @@ class NotificationDispatcher(BackgroundService):
     ) -> tuple[list[Destination], int]:
         """Return the destinations to which something can be sent now, and when to scan again."""
         pace_by_address = outbox.pace_by_address(reader.query)
-        due, next_at = list[Destination](), now + _SCAN_INTERVAL_US
-        for one in destinations:
-            if one.id in due_at_by_address and one.channel in self._semaphore_by_channel:
-                at, pace = due_at_by_address[one.id], pace_by_address.get(one.id, Pace())
-                has_incident = one.id in with_incidents
-                at = max(at, outbox.pause_ends_at(reader.query, one.id, pace, max(at, now), has_incident=has_incident))
-                if at <= now:
-                    due.append(one)
+        due, next_scan_at = list[Destination](), now + _SCAN_INTERVAL_US
+        for destination in destinations:
+            if destination.id in due_at_by_address and destination.channel in self._semaphore_by_channel:
+                send_at, pace = due_at_by_address[destination.id], pace_by_address.get(destination.id, Pace())
+                has_incident = destination.id in with_incidents
+                send_at = max(
+                    send_at,
+                    outbox.pause_ends_at(
+                        reader.query, destination.id, pace, max(send_at, now), has_incident=has_incident
+                    ),
+                )
+                if send_at <= now:
+                    due.append(destination)
                 else:
-                    next_at = min(next_at, at)
-        return due, next_at
+                    next_scan_at = min(next_scan_at, send_at)
+        return due, next_scan_at
 
     async def _store(self, work: _Work) -> bool:
         """Write the result of a scan to the outbox. Return whether another scan is needed."""
@@ -221,7 +278,11 @@ class NotificationDispatcher(BackgroundService):
     # ---------------------------------------------------------------------- sending
 
     async def _deliver(self, destination: Destination, *, has_incident: bool) -> None:
-        """Send what is due at a destination. It runs as a task, so a slow channel delays no other."""
+        """Claim a destination, send what is due there, record the result, and release the claim.
+
+        This runs as its own task, so a slow channel delays no other. Nothing happens if the destination cannot be
+        claimed.
+        """
         database = self._database
         async with self._semaphore_by_channel[destination.channel]:
             claimed = await database.commit(partial(outbox.claim, address=destination.id, has_incident=has_incident))
@@ -231,30 +292,36 @@ class NotificationDispatcher(BackgroundService):
             digest, settlements = await database.read(
                 partial(outbox.read_digest, destination=destination, now=now, strict=self._strict, errors=self._errors)
             )
-            news = await database.read(partial(self._watch.news_for, destination=destination)) if has_incident else []
-            digest = digest._replace(problems=(*news, *digest.problems))
-            sent = digest.size > 0
-            problem, _, wait_us = await self._try_send(digest) if sent else SendResult()
-            if sent:
+            incident_updates = (
+                await database.read(partial(self._watch.news_for, destination=destination)) if has_incident else []
+            )
+            digest = digest._replace(problems=(*incident_updates, *digest.problems))
+            # The digest is empty if nothing that was due still concerns the recipient.
+            has_content = digest.size > 0
+            problem, _, wait_us = await self._try_send(digest) if has_content else SendResult()
+            if has_content:
                 self._log_first_failure(destination.channel, problem)
             if problem is not None:
+                # The message failed, so its notifications stay due. Settle only those that it left out, and those that
+                # have failed for too long.
                 abandoned = outbox.abandoned(settlements, claimed.pace, database.clock.now())
                 settlements = [*(one for one in settlements if not one.is_sent), *abandoned]
-            elif news:
-                await self._watch.record_sent(destination, news)
+            elif incident_updates:
+                await self._watch.record_sent(destination, incident_updates)
             await self._settle(destination.id, settlements)
             await database.commit(
                 partial(
                     outbox.release,
                     claimed=claimed,
                     problem=problem,
-                    sent=sent,
+                    sent=has_content,
                     wait_us=wait_us,
                     random=database.ids.fraction,
                 )
             )
 
     async def _try_send(self, digest: Digest) -> SendResult:
+        """Send a digest, and return any failure as a result. Only an outage of the database is raised."""
         try:
             return SendResult(await self._send(digest))
         except RetryLaterError as error:
@@ -267,10 +334,11 @@ class NotificationDispatcher(BackgroundService):
 
     async def _settle(self, address: str, settlements: list[Settlement]) -> None:
         for start in range(0, len(settlements), _ROWS_PER_COMMIT):
-            part = settlements[start : start + _ROWS_PER_COMMIT]
-            await self._database.commit(partial(outbox.settle, address=address, settlements=part))
+            chunk = settlements[start : start + _ROWS_PER_COMMIT]
+            await self._database.commit(partial(outbox.settle, address=address, settlements=chunk))
 
     def _log_first_failure(self, channel: str, problem: str | None) -> None:
+        """Log a channel's failure unless its previous message failed too. `problem` is None after a success."""
         if problem is None:
             self._failing_channels.discard(channel)
         elif channel not in self._failing_channels:

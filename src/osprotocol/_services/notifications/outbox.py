@@ -1,8 +1,15 @@
-"""The notification outbox: what is due at each destination, the digest that it becomes, and the result of sending it.
+"""The notification outbox: what is due at each destination, and how often messages may be sent there.
 
-An open request has a row for each destination of its approvers from the first scan on. A sender claims a destination
-for a minute, reads what is still open, and records what it sent in commits right after the message. A crash between
-the message and these commits repeats the message; nothing else does.
+A *destination* is one address of a user or group in one channel, and a variable called `address` holds its id. An open
+request has a row for each destination of its approvers, and a result has a row until it is sent. All that is due at a
+destination goes into one message, the *digest*. To send it, `dispatcher.py` calls, in order:
+
+1. `claim`, which reserves the destination for this process for a minute.
+2. `read_digest`, which leaves out what no longer concerns the recipient. The dispatcher then sends the digest.
+3. `settle`, which updates or deletes the rows.
+4. `release`, which starts the *gap*: the pause before the next message.
+
+A crash between the message and the commits after it repeats the message; nothing else does.
 """
 
 from __future__ import annotations
@@ -31,10 +38,12 @@ from osprotocol._tracing.error_log import ErrorLog, is_outage
 from osprotocol.errors import CorruptDatabaseError
 
 CLAIM_US: Final = 60 * US_PER_S
-"""Longer than sending any message takes."""
+"""How long a claim lasts, which is longer than sending any message takes."""
 MIN_GAP_US: Final = 60 * US_PER_S
+"""The pause after a message. It doubles, up to `MAX_GAP_US`, for as long as notifications keep coming."""
 MAX_GAP_US: Final = 3_600 * US_PER_S
 RETRY_WINDOW_US: Final = 86_400 * US_PER_S
+"""How long a failing notification is retried before it is abandoned."""
 MAX_LISTED: Final = 10
 """A message names at most this many requests, and as many results and problems."""
 MAX_DIGEST_SIZE: Final = 1_000
@@ -42,12 +51,15 @@ MAX_DIGEST_SIZE: Final = 1_000
 
 
 class Notification(NamedTuple):
-    """A row of ``notifications``.
+    """A row of ``notifications``: one thing to notify one destination of.
 
     Attributes:
-        request: the key of the request; 0 means the run itself.
+        run: the key of the run.
+        request: the key of the request; 0 if the notification is about the run itself.
         address: the id of the destination.
-        revision: of the request; 0 means its result.
+        revision: the revision of the open request, from 1. 0 means a result: the request has closed or the run has
+            ended.
+        due_at: when the notification may be sent.
     """
 
     run: int
@@ -58,9 +70,14 @@ class Notification(NamedTuple):
 
 
 class Pace(NamedTuple):
-    """The rate limit and failure state of a destination; see ``addresses`` in the schema.
+    """The rate limit and failure state of a destination: a row of the table ``addresses``.
 
-    A deadline can cut short the `gap` before `next_at`. A claim and a service's ``Retry-After`` are not part of it.
+    Attributes:
+        next_at: the instant before which nothing is sent, because of a gap, a claim or a service's ``Retry-After``.
+        gap: how many microseconds before `next_at` are the gap, which an urgent message may cut short. A claim and a
+            ``Retry-After`` are not part of it.
+        failures, failing_since: how many messages in a row have failed, and since when.
+        problem: why the last message failed; None if it arrived.
     """
 
     next_at: int = 0
@@ -71,7 +88,7 @@ class Pace(NamedTuple):
 
 
 class Claim(NamedTuple):
-    """A destination that only this process may send to, until an instant. `pace` is its state before the claim."""
+    """This process's exclusive right to send to a destination, until an instant. `pace` is as before the claim."""
 
     address: str
     until: int
@@ -82,10 +99,10 @@ class PendingRequest(NamedTuple):
     """An open request that the recipient can answer.
 
     Attributes:
-        request: without its payload, unless that may have been edited.
-        workflow: of its run.
-        slot: the voter slot from which the recipient would answer.
-        is_reminder: the recipient was notified of it before.
+        request: the request, without its payload unless that may have been edited.
+        workflow: the workflow of the request's run.
+        slot: the voter slot (the right to give one answer) from which the recipient would answer.
+        is_reminder: the recipient was notified of this request before.
     """
 
     request: RequestState
@@ -113,11 +130,11 @@ class RunResult(NamedTuple):
 
 
 class Digest(NamedTuple):
-    """A digest: the content of one message to one destination.
+    """The content of one message to one destination.
 
     Attributes:
-        person: the name of the recipient; None for a group.
-        at: when it was compiled.
+        person: the name of the recipient; None unless the owner is a user.
+        at: when the digest was put together.
     """
 
     destination: Destination
@@ -129,16 +146,16 @@ class Digest(NamedTuple):
 
     @property
     def size(self) -> int:
-        """The number of things that it notifies of."""
+        """The number of requests, results and problems in the digest."""
         return len(self.requests) + len(self.results) + len(self.problems)
 
 
 class Settlement(NamedTuple):
-    """The update of a notification after a digest.
+    """How `settle` updates one notification after a digest. The first three fields identify its row.
 
     Attributes:
-        since: when it became due.
-        due_at: when it is due again if the message arrives.
+        since: when the notification became due.
+        due_at: when it is due again, as a reminder or for another check; None for never.
         is_sent: whether it is in the digest.
     """
 
@@ -166,6 +183,7 @@ class _DueRow(NamedTuple):
 
 
 def _due_row(row: tuple[Any, ...]) -> _DueRow:
+    """Parse a row of ``due_notifications``. The request's columns come last, and are NULL if there is no request."""
     own_columns = len(_DueRow._fields) - 1
     request_key, *_ = request_columns = row[own_columns:]
     return _DueRow._make((*row[:own_columns], None if request_key is None else RequestState._make(request_columns)))
@@ -182,31 +200,52 @@ def pace_by_address(fetch: Query) -> dict[str, Pace]:
 
 
 def pause_ends_at(fetch: Query, address: str, pace: Pace, now: int, *, has_incident: bool = False) -> int:
-    """Return when the next message may go to a destination: after its pause, or earlier for a deadline or incident."""
+    """Return when the next message may go to a destination.
+
+    That is normally `pace.next_at`, but two things cut the gap short:
+
+    - A request that is held back has lost a tenth of the time until its next deadline.
+    - `has_incident` is set and the destination is not failing. The gap is then at most `MIN_GAP_US`.
+    """
     if pace.next_at <= now or not pace.gap:
         return pace.next_at
-    paused_at = pace.next_at - pace.gap
-    [(urgent_at,)] = fetch("urgent_notification_at", address, paused_at, pace.next_at)
+    gap_started_at = pace.next_at - pace.gap
+    [(urgent_at,)] = fetch("urgent_notification_at", address, gap_started_at, pace.next_at)
     if has_incident and not pace.failures:
-        urgent_at = min(urgent_at or pace.next_at, paused_at + MIN_GAP_US)
-    earliest_at = paused_at + min((1 + pace.failures) * US_PER_S, MIN_GAP_US)
+        urgent_at = min(urgent_at or pace.next_at, gap_started_at + MIN_GAP_US)
+    # Even an urgent message waits a second, and one more for each failure.
+    earliest_at = gap_started_at + min((1 + pace.failures) * US_PER_S, MIN_GAP_US)
     return min(pace.next_at, max(urgent_at or pace.next_at, earliest_at))
 
 
 def delayed_until(reader: Reader, run: int, request: int, now: int, delay_us: int) -> int:
-    """Return when a delay ends. One that would take nearly all of a request's remaining time takes half of it."""
+    """Return when a notification that should wait for `delay_us` becomes due.
+
+    A delay that would take over 90% of the time until a deadline takes half of that time instead, so that the person
+    can still answer. For example, a delay of an hour becomes 15 minutes if the request expires in 30. The deadlines are
+    the request's expiry and escalation, and the timeouts of its run and that run's ancestors. `run` and `request` are
+    keys.
+    """
     state, deadlines = reader.load(run) if delay_us else None, list[int | None]()
     while state is not None:
-        own = [one for one in state.requests if one.key == request]
+        matching_requests = [open_request for open_request in state.requests if open_request.key == request]
         with suppress(CorruptDatabaseError):  # a damaged run has no timers
-            deadlines += [timeout_at(state), *(at for one in own for at in (one.expires_at, escalates_at(one.rules)))]
+            deadlines += [
+                timeout_at(state),
+                *(
+                    at
+                    for open_request in matching_requests
+                    for at in (open_request.expires_at, escalates_at(open_request.rules))
+                ),
+            ]
         state = None if state.parent is None else reader.load(state.parent)
-    halves = [max((at - now) // 2, US_PER_S) for at in deadlines if at and 0 < 0.9 * (at - now) < delay_us]
-    return now + min([delay_us, *halves])
+    shortened_delays = [max((at - now) // 2, US_PER_S) for at in deadlines if at and 0 < 0.9 * (at - now) < delay_us]
+    return now + min([delay_us, *shortened_delays])
 
 
 def claim(transaction: Transaction, address: str, *, has_incident: bool = False) -> Claim | None:
     """Claim a destination. Return None if nothing may be sent there yet, or another process has claimed it."""
+    # The query ``claim_address`` below succeeds only if `next_at` is still as read here, so only one process wins.
     pace, until = read_pace(transaction.rows, address), transaction.now + CLAIM_US
     is_paused = (
         pause_ends_at(transaction.rows, address, pace, transaction.now, has_incident=has_incident) > transaction.now
@@ -219,39 +258,47 @@ def claim(transaction: Transaction, address: str, *, has_incident: bool = False)
 def read_digest(
     reader: Reader, destination: Destination, now: int, *, strict: bool, errors: ErrorLog
 ) -> tuple[Digest, list[Settlement]]:
-    """Return the digest of what is due at a destination and still concerns its owner, with the settlements."""
+    """Return the digest of what is due at a destination, and the settlements to store once it has been sent.
+
+    Each due row is a problem, a result, an open request, or outdated. A row that does not concern the destination's
+    owner gets a settlement, but is left out of the digest. With `strict`, people cannot approve a run that they
+    started, unless they are named or nobody else could.
+    """
     reader.require_durable()
     rows = list(map(_due_row, reader.rows("due_notifications", (destination.id, now, MAX_DIGEST_SIZE))))
+    # A message names only its first entries, so put the requests that expire soonest first.
     rows.sort(key=lambda row: (row.request.expires_at if row.request and row.revision else None) or inf)
     requests = {row.request_key: row.request for row in rows if row.request is not None}
     recipients = Recipients(reader, now, strict=strict, requests=tuple(requests.values()), errors=errors)
     pending, results, settlements = list[PendingRequest](), list[RunResult](), list[Settlement]()
-    problems, sees = list[Problem](), partial(recipients.sees, destination.owner)
+    problems, may_see = list[Problem](), partial(recipients.sees, destination.owner)
     for row in rows:
         request, due_at, was_sent = row.request, None, row.sent_at is not None
         if destination.wants_problems and (problem := _problem_in(reader, row, destination, len(problems))):
-            is_sent = sees(row.workflow)
-            problems += [problem._replace(detail=without_hidden_child(problem.detail, sees))] if is_sent else []
+            is_sent = may_see(row.workflow)
+            problems += [problem._replace(detail=without_hidden_child(problem.detail, may_see))] if is_sent else []
         elif row.revision == 0:
             # A closed request may have been opened again.
             has_ended = row.request_key == 0 or (request is not None and not request.is_open)
-            is_sent = has_ended and sees(row.workflow)
+            is_sent = has_ended and may_see(row.workflow)
             if is_sent:
                 title = RunLabels.parse_or_empty(row.labels).title
                 request = request and _with_edit(reader, request, len(results))
                 results.append(RunResult(row.run_id, row.workflow, title, row.status, request, was_sent))
         elif request is not None and request.is_open and request.revision == row.revision:
-            available: VoterSlot | int | None = now + MAX_GAP_US
+            # A slot means that the owner can answer now, an instant that others cover for the owner until then, and
+            # None that the owner cannot answer. If the check fails, the initial value repeats it later.
+            slot_or_recheck_at: VoterSlot | int | None = now + MAX_GAP_US
             with errors.guard(f"cannot find who may answer request {request.id}", unless=is_outage):
-                available = recipients.availability(destination.owner, request, row.workflow)
-            is_sent = isinstance(available, VoterSlot)
-            if isinstance(available, VoterSlot):
+                slot_or_recheck_at = recipients.availability(destination.owner, request, row.workflow)
+            is_sent = isinstance(slot_or_recheck_at, VoterSlot)
+            if isinstance(slot_or_recheck_at, VoterSlot):
                 shown = _with_edit(reader, request, len(pending))
-                pending.append(PendingRequest(shown, row.workflow, available, was_sent))
+                pending.append(PendingRequest(shown, row.workflow, slot_or_recheck_at, was_sent))
                 remind_ms = parse_rules(request.rules).remind_ms
                 due_at = None if remind_ms is None else now + remind_ms * US_PER_MS
-            elif available is not None:  # an absence can also end early
-                due_at = min(available, delayed_until(reader, row.run, request.key, now, MAX_GAP_US))
+            elif slot_or_recheck_at is not None:  # An absence can end early, so check again within `MAX_GAP_US`.
+                due_at = min(slot_or_recheck_at, delayed_until(reader, row.run, request.key, now, MAX_GAP_US))
         else:
             continue  # the next scan of the open requests updates or deletes this row
         settlements.append(Settlement(row.run, row.request_key, row.revision, row.due_at, due_at, is_sent))
@@ -259,35 +306,46 @@ def read_digest(
     return Digest(destination, person, now, tuple(pending), tuple(results), tuple(problems)), settlements
 
 
-def _problem_in(reader: Reader, row: _DueRow, destination: Destination, position: int) -> Problem | None:
-    """Return the problem that a notification is about; None if it is about something else."""
+def _problem_in(reader: Reader, row: _DueRow, destination: Destination, index: int) -> Problem | None:
+    """Return the problem that a notification is about; None if it is about something else.
+
+    `index` is the problem's place in the digest. A failed run is loaded for its error only if the message will name it.
+    """
     title = RunLabels.parse_or_empty(row.labels).title
     request = row.request
     name = f"{row.run_id} of {row.workflow}" if title is None else f"“{title}” of {row.workflow}"
     if row.request_key == 0 and row.status == "failed":
-        return failure_of(reader.load(row.run) if position < MAX_LISTED else None, row.run_id, name)
+        return failure_of(reader.load(row.run) if index < MAX_LISTED else None, row.run_id, name)
     is_current = request is not None and request.is_open and request.revision == row.revision
     if request is not None and is_current and request.kind == "attention" and destination.owner != EVERYBODY:
         return Problem(f"Run {name} needs attention", request.prompt, f"requests/{request.id}")
     return None
 
 
-def _with_edit(reader: Reader, request: RequestState, position: int) -> RequestState:
-    """Return the request with both versions of its payload, if it may have been edited and the message will name it."""
-    if request.kind != "approval" or request.revision == 1 or position >= MAX_LISTED:
+def _with_edit(reader: Reader, request: RequestState, index: int) -> RequestState:
+    """Return the request with both versions of its payload, if it may have been edited and the message will name it.
+
+    `index` is the request's place in its list in the digest. The rows of ``due_notifications`` have no payloads.
+    """
+    if request.kind != "approval" or request.revision == 1 or index >= MAX_LISTED:
         return request
     rows = reader.query("request_by_id", request.id)
     return RequestState._make(rows[0]) if rows else request
 
 
 def settle(transaction: Transaction, address: str, settlements: Sequence[Settlement]) -> None:
-    """Record which notifications were sent, and which are no longer needed."""
-    for one in settlements:
-        row = one.run, one.request, address, one.revision
-        if one.revision == 0:
-            transaction.execute("delete_notification", *row)
+    """Record which notifications were sent and when they are due again.
+
+    The row of a result is deleted. That of an open request stays, so that the next scan does not add it again.
+    """
+    for settlement in settlements:
+        row_key = settlement.run, settlement.request, address, settlement.revision
+        if settlement.revision == 0:
+            transaction.execute("delete_notification", *row_key)
         else:
-            transaction.execute("settle_notification", *row, one.due_at, transaction.now if one.is_sent else None)
+            transaction.execute(
+                "settle_notification", *row_key, settlement.due_at, transaction.now if settlement.is_sent else None
+            )
 
 
 def release(
@@ -301,18 +359,21 @@ def release(
 ) -> None:
     """Release a destination, and set when the next message may be sent there.
 
+    Nothing changes if the claim has expired and another process has claimed the destination.
+
     Args:
-        transaction: in which it is released.
+        transaction: the transaction to write in.
         claimed: this process's claim.
-        problem: why the message did not arrive.
-        sent: whether there was a message.
+        problem: why the message did not arrive; None if it did, or if there was none.
+        sent: whether there was a message. If not, the pace is restored to what it was before the claim.
         wait_us: how long the other side asked to wait.
-        random: returns numbers from 0 to 1.
+        random: returns a number from 0 to 1, for the jitter.
     """
     before = after = claimed.pace
     now = transaction.now
     if problem is not None:
         failures, since = before.failures + 1, now if before.failing_since is None else before.failing_since
+        # The pause is the longer of the backoff and `wait_us`. Only the part beyond `wait_us` may be cut short.
         gap = max(backoff_us(failures, random) - wait_us, 0)
         after = Pace(now + wait_us + gap, gap, failures, since, problem)
     elif sent:
@@ -324,7 +385,15 @@ def release(
 
 
 def abandoned(settlements: Sequence[Settlement], before: Pace, now: int) -> list[Settlement]:
-    """Return the settlements of a failed message's notifications whose retry window has ended."""
+    """Return the settlements that give up on notifications of a failed message.
+
+    A notification is abandoned once it has been due, and its destination has been failing, for `RETRY_WINDOW_US`.
+    `before` is the destination's pace before this message.
+    """
     if before.failing_since is None or now - before.failing_since < RETRY_WINDOW_US:
         return []
-    return [one._replace(is_sent=False) for one in settlements if one.is_sent and now - one.since >= RETRY_WINDOW_US]
+    return [
+        settlement._replace(is_sent=False)
+        for settlement in settlements
+        if settlement.is_sent and now - settlement.since >= RETRY_WINDOW_US
+    ]

@@ -1,4 +1,8 @@
-"""Problems: what operators are notified of. Those of runs are rows of the outbox; incidents are found anew."""
+"""`Problem`: an entry in a notification for operators, at a destination that subscribes to problems.
+
+Problems have two sources. A failed run, or a run that needs attention, has a row in the outbox (`outbox.py`). The start
+or end of an incident has no such row, and comes from an `IncidentSource` when a message is put together.
+"""
 
 from __future__ import annotations
 
@@ -13,14 +17,15 @@ from osprotocol._store.transaction import Transaction
 
 
 class Problem(NamedTuple):
-    """A failed run, a run that needs attention, or the beginning or end of an incident.
+    """A failed run, a run that needs attention, or the start or end of an incident.
 
     Attributes:
-        summary: one line, without a full stop.
+        summary: one line, without a period.
         detail: the error or the question; "" if there is none.
-        path: of its page in the console.
-        incident: its `Incident.key`; "" for a run.
-        advice: sentences that a message does not shorten.
+        path: the path of the related page in the console.
+        incident: the `Incident.key`; "" if the problem is about a run.
+        advice: further sentences, which a message never shortens.
+        is_resolved: this reports the end of an incident.
     """
 
     summary: str
@@ -32,7 +37,10 @@ class Problem(NamedTuple):
 
 
 class IncidentSource(Protocol):
-    """What the dispatcher needs of `IncidentWatch`, which itself watches notifications."""
+    """What the dispatcher needs of `IncidentWatch`; `incidents/watch.py` documents the members.
+
+    The dispatcher cannot import that class, because the incidents package imports this one.
+    """
 
     due_at: int
 
@@ -44,16 +52,20 @@ class IncidentSource(Protocol):
 
 
 def failure_of(run: RunState | None, run_id: str, name: str) -> Problem:
-    """Return the problem of a failed run. `name` is how the message refers to it."""
+    """Return the problem for a failed run. `name` is how the message refers to the run.
+
+    If `run` is None, because it was deleted or not loaded, the problem has no detail.
+    """
     reason = None if run is None else failure_reason_of(run.id, run.workflow, run.error)
     return Problem(f"Run {name} failed", "" if reason is None else f"{reason.type}: {reason.message}", f"runs/{run_id}")
 
 
 def episodes_setting(address: str) -> str:
-    """Return the name of the setting with the incidents that are known for a destination."""
+    """Return the name of the setting with a destination's known incidents. `address` is the `Destination.id`."""
     return f"incidents {address}"
 
 
 def forget(transaction: Transaction, address: str) -> None:
-    """Delete what is recorded for a destination, also by releases up to 0.3.0."""
+    """Delete the record of the incidents that a destination knows. `address` is the `Destination.id`."""
+    # Old releases only: up to 0.3.0, the setting was called "problems <address>".
     transaction.execute_many("forget_setting", [(episodes_setting(address),), (f"problems {address}",)])

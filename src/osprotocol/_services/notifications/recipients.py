@@ -1,4 +1,12 @@
-"""`Recipients`: who is notified of a request, at which destinations, and whether they can answer it now."""
+"""`Recipients`: who is notified of a request, at which destinations, and whether they can answer it now.
+
+An *owner* is the key under which addresses are stored: a user's identity (normalized name), a group with its ``@``, or
+`EVERYBODY`, which gets the requests that name no approver. A *destination* is one owner's address in one channel.
+
+Notifying takes two steps. When it scans, the dispatcher queues a notification for all of `owners_to_notify`. When a
+message is due, `outbox.py` calls `availability` to leave out those who cannot answer at that time. A *voter slot* is
+one approver's right to give one answer.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +38,7 @@ from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.http import Away, UserInfo
 
 CHANNELS_SETTING: Final = "channels"
-"""Has the `Kind` of each of the server's channels, by name."""
+"""The setting with the `Kind` of each of the server's channels, by name."""
 PUSH: Final = "push"
 """The channel to users' devices. Each device is a destination without an address to enter."""
 Kind = Literal["mail", "address", "fixed", "slack"]
@@ -43,6 +51,7 @@ class Destination(NamedTuple):
 
     Attributes:
         owner: the identity of a user, a group with its ``@``, or `EVERYBODY`.
+        to: the address; a device's id for `PUSH`, and "" for a channel of the kind ``fixed``.
         after_us: how long a request must be open before it is sent there.
         wants_results: whether the results of the owner's runs are also sent there.
         wants_problems: whether the problems and incidents that the owner may see are also sent there.
@@ -57,7 +66,7 @@ class Destination(NamedTuple):
 
     @property
     def id(self) -> str:
-        """Its key in the database."""
+        """The destination's key in the database, where its column is called ``address``."""
         return encode([self.owner, self.channel, self.to])
 
 
@@ -73,14 +82,14 @@ class OpenRequestRow(NamedTuple):
 
 
 class Recipients:
-    """The users and their destinations as of one instant.
+    """The enabled users and all destinations, as of one instant. Use it only within the read that created it.
 
     Args:
-        reader: the database.
-        now: the instant.
+        reader: reads the database.
+        now: the instant, which decides who is away.
         strict: people cannot approve a run that they started, unless they are named or nobody else could.
-        requests: those for which `availability` will be called.
-        errors: if given, unreadable addresses are reported there and skipped.
+        requests: the requests for which `availability` will be called.
+        errors: if given, unreadable addresses are reported there and skipped. Otherwise they raise.
     """
 
     def __init__(
@@ -96,8 +105,10 @@ class Recipients:
         self._errors = errors
         users = map(user_of_row, reader.rows("all_users"))
         self._user_by_owner = {identity(user.name): user for user in users if not user.disabled}
+        # An alias is a user's account address or name, without invisible characters. Names are added last, so they take
+        # precedence.
         self._owner_by_alias = {
-            name_key(one.account): owner for owner, one in self._user_by_owner.items() if one.account
+            name_key(user.account): owner for owner, user in self._user_by_owner.items() if user.account
         }
         self._owner_by_alias |= {name_key(owner): owner for owner in self._user_by_owner}
         self._addresses_by_owner = addresses_by_owner(reader.query)
@@ -105,10 +116,13 @@ class Recipients:
         for owner, device in reader.rows("all_devices"):
             self._devices_by_owner.setdefault(owner, []).append(device)
         self.channels = read_channels(reader.query)
+        # Only the members who have the role "approver".
         self._members_by_group: dict[str, list[str]] = {}
         for owner, user in self._user_by_owner.items():
             for group in user.groups if _is_approver(user) else ():
                 self._members_by_group.setdefault(GROUP + identity(group), []).append(owner)
+        # These three are caches. The second is keyed by a request's JSON of approvers and rules, which many requests
+        # share.
         self._destinations_by_owner: dict[str, tuple[Destination, ...]] = {}
         self._owners_by_request: dict[tuple[str, str], tuple[str, ...]] = {}
         self._eligibility_by_owner: dict[str, Eligibility] = {}
@@ -127,7 +141,7 @@ class Recipients:
         return [user.name for user in self._user_by_owner.values() if _is_approver(user)]
 
     def owner_of(self, name: str) -> str:
-        """Return the key under which the addresses of a user or group are stored. A user's account also works."""
+        """Return the owner that a name refers to. The current or a former address of a user's account also works."""
         owner = identity(name)
         if owner in self._user_by_owner or owner in self._members_by_group or owner in self._addresses_by_owner:
             return owner
@@ -137,11 +151,11 @@ class Recipients:
         return self._owner_by_alias[alias]
 
     def user_of(self, owner: str) -> UserInfo | None:
-        """Return the user that an owner is; None for a group."""
+        """Return the user behind an owner; None unless the owner is an enabled user."""
         return self._user_by_owner.get(owner)
 
     def name_of(self, owner: str) -> str | None:
-        """Return a user's name as they spell it; None for a group."""
+        """Return a user's name as they spell it; None unless the owner is an enabled user."""
         return self._user_by_owner[owner].name if owner in self._user_by_owner else None
 
     def all_destinations(self) -> list[Destination]:
@@ -152,10 +166,15 @@ class Recipients:
     @cached_property
     def problem_destinations(self) -> list[Destination]:
         """The destinations that subscribe to problems."""
-        return [one for owner in self._addresses_by_owner for one in self.destinations_of(owner) if one.wants_problems]
+        return [
+            destination
+            for owner in self._addresses_by_owner
+            for destination in self.destinations_of(owner)
+            if destination.wants_problems
+        ]
 
     def destinations_of(self, owner: str) -> tuple[Destination, ...]:
-        """Return an owner's addresses and devices. The default address is a single sign-on account's e-mail address."""
+        """Return an owner's addresses and devices. A disabled or unknown user has none."""
         destinations = self._destinations_by_owner.get(owner)
         if destinations is None:
             devices = self._devices_by_owner.get(owner, ()) if owner in self._user_by_owner else ()
@@ -168,19 +187,24 @@ class Recipients:
         return destinations
 
     def _addresses_of(self, owner: str) -> tuple[Destination, ...]:
+        """Return an owner's destinations without the devices.
+
+        A user for whom no addresses were ever stored gets mail at the address of their single sign-on account. A stored
+        empty list turns that off.
+        """
         user = self._user_by_owner.get(owner)
         if user is None and is_person(owner):
             return ()
         stored = self._addresses_by_owner.get(owner)
         if stored is not None:
-            return tuple(_destination_of(owner, one) for one in stored)
-        mail = next((name for name, kind in self.channels.items() if kind == "mail"), None)
-        if user is None or user.account is None or "@" not in user.account or mail is None:
+            return tuple(_destination_of(owner, address) for address in stored)
+        mail_channel = next((name for name, kind in self.channels.items() if kind == "mail"), None)
+        if user is None or user.account is None or "@" not in user.account or mail_channel is None:
             return ()
-        return (Destination(owner, mail, user.account),)
+        return (Destination(owner, mail_channel, user.account),)
 
     def unreached(self, names: Sequence[str]) -> list[str]:
-        """Return the approvers among `names` who have no destination."""
+        """Return the approvers among `names` who have no destination. For a group, a member's destination counts."""
 
         def is_reached(owner: str) -> bool:
             members = self._members_by_group.get(owner, ())
@@ -190,19 +214,25 @@ class Recipients:
 
     def unknown(self, names: Iterable[str]) -> list[str]:
         """Return the approvers among `names` for whom no user can answer."""
-        known = {identity(name) for name in self.approvers} | self._members_by_group.keys()
-        return [name for name in names if self.owner_of(name) not in known]
+        able_owners = {identity(name) for name in self.approvers} | self._members_by_group.keys()
+        return [name for name in names if self.owner_of(name) not in able_owners]
 
     # ----------------------------------------------------------------- requests
 
     def owners_to_notify(self, approvers: str, rules: str) -> tuple[str, ...]:
-        """Return the owners that a request's stored approvers and rules name, whether or not they can answer."""
+        """Return the owners to notify of a request, given its `approvers` and `rules` as JSON.
+
+        These are the approvers (or `EVERYBODY` if there are none), the deputies of those who are away, and the people
+        to whom the request was delegated or reassigned. A group without a destination of its own is replaced by its
+        members. Whether they can answer is not checked.
+        """
         owners = self._owners_by_request.get((approvers, rules))
         if owners is None:
             owners = self._owners_by_request[approvers, rules] = tuple(self._resolve_owners(approvers, rules))
         return owners
 
     def _resolve_owners(self, approvers: str, rules: str) -> dict[str, None]:
+        """Compute the result of `owners_to_notify`, as a dictionary that serves as an ordered set."""
         names = list(map(self.owner_of, decode_or(approvers, list, [])))
         owners: dict[str, None] = {} if names else {EVERYBODY: None}
         for name in names:
@@ -214,7 +244,7 @@ class Recipients:
             if away is not None:
                 owners[identity(away.deputy)] = None
         with suppress(CorruptDatabaseError):
-            owners.update(dict.fromkeys(self.owner_of(one.to) for one in parse_rules(rules).handed))
+            owners.update(dict.fromkeys(self.owner_of(delegation.to) for delegation in parse_rules(rules).handed))
         return owners
 
     def sees(self, owner: str, workflow: str) -> bool:
@@ -222,42 +252,58 @@ class Recipients:
         return owner not in self._user_by_owner or self._user_by_owner[owner].sees(workflow)
 
     def availability(self, owner: str, request: RequestState, workflow: str) -> VoterSlot | int | None:
-        """Return the voter slot from which an owner can answer an open request now.
+        """Return whether and when to notify an owner of an open request.
 
-        Return an instant if others cover for the owner until then, and None if the owner cannot answer or delegated.
+        The result is one of these:
+
+        - A `VoterSlot`: the owner can answer now, from that slot.
+        - An instant: the owner is away until then, and others can decide the request meanwhile.
+        - None: the owner cannot answer, or has delegated the request.
         """
         if owner == EVERYBODY:
             return VoterSlot(EVERYBODY)
         if is_group(owner):
             members = self._members_by_group.get(owner, ())
             # An empty group counts, because users may join it at their first sign-in.
-            can_answer = not members or any(self._voter_slot(one, request, workflow) is not None for one in members)
+            can_answer = not members or any(
+                self._voter_slot(member, request, workflow) is not None for member in members
+            )
             return VoterSlot(owner, owner) if can_answer else None
         slot, away = self._voter_slot(owner, request, workflow), self._absence_of(owner)
+        # `handed` has the request's delegations and reassignments.
         delegations = () if slot is None else parse_rules(request.rules).handed
-        if slot is None or owner in (self.owner_of(one.by) for one in delegations if not one.reassigned):
+        if slot is None or owner in (
+            self.owner_of(delegation.by) for delegation in delegations if not delegation.reassigned
+        ):
             return None
         if away is not None and self._is_covered(owner, away, request, workflow, slot):
             return from_datetime(away.until)
         return slot
 
     def _is_covered(self, owner: str, away: Away, request: RequestState, workflow: str, slot: VoterSlot) -> bool:
-        """Return whether others can decide a request while its approver is away."""
+        """Return whether others can decide a request while its approver is away.
+
+        A named approver needs a deputy who can be notified and can answer. A member of a group needs enough other
+        members who are present and can answer.
+        """
         if slot.group is None:
             deputy = identity(away.deputy)
             return bool(self.destinations_of(deputy)) and self._voter_slot(deputy, request, workflow) is not None
         members = self._members_by_group.get(identity(slot.group), ())
-        present = [one for one in members if self._absence_of(one) is None]
-        able = [one for one in present if one != owner and self._voter_slot(one, request, workflow) is not None]
+        present = [member for member in members if self._absence_of(member) is None]
+        able = [
+            member for member in present if member != owner and self._voter_slot(member, request, workflow) is not None
+        ]
         return len(able) >= required_approvals_of(request)
 
     def _absence_of(self, owner: str) -> Away | None:
+        """Return an owner's current absence; None if the owner is not away."""
         user = self._user_by_owner.get(owner)
         away = None if user is None else user.away
         return away if away is not None and from_datetime(away.until) > self._now else None
 
     def _voter_slot(self, owner: str, request: RequestState, workflow: str) -> VoterSlot | None:
-        """Return a user's voter slot by the same rules that judge votes; None without the approver role."""
+        """Return a user's voter slot, by the same rules that check votes; None if the user cannot answer."""
         user = self._user_by_owner.get(owner)
         if user is None or not _is_approver(user) or not user.sees(workflow):
             return None
@@ -270,9 +316,9 @@ class Recipients:
         return None
 
 
-def _destination_of(owner: str, stored: StoredAddress) -> Destination:
-    after_us, wants_problems = stored["afterMs"] * US_PER_MS, stored.get("problems", False)
-    return Destination(owner, stored["channel"], stored["to"], after_us, stored["outcomes"], wants_problems)
+def _destination_of(owner: str, address: StoredAddress) -> Destination:
+    after_us, wants_problems = address["afterMs"] * US_PER_MS, address.get("problems", False)
+    return Destination(owner, address["channel"], address["to"], after_us, address["outcomes"], wants_problems)
 
 
 def names_in(request: OpenRequestRow) -> list[str]:
@@ -280,7 +326,7 @@ def names_in(request: OpenRequestRow) -> list[str]:
     names: list[str] = decode_or(request.approvers, list, [])
     with suppress(CorruptDatabaseError):
         rules = parse_rules(request.rules)
-        names = [*names, *rules.escalate_to, *(one.to for one in rules.handed)]
+        names = [*names, *rules.escalate_to, *(delegation.to for delegation in rules.handed)]
     return names
 
 

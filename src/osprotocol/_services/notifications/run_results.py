@@ -1,4 +1,10 @@
-"""Run results: reads the journal for those who want to know how their own runs end, or which runs fail."""
+"""Turns the ends of runs, and the decisions of their requests, into notifications.
+
+An address can subscribe to the *results* of the runs that its owner started, and to *problems*, which include all
+failed runs. To find these, the module follows the journal with a cursor that all servers share (`journal_cursor.py`).
+`dispatcher.py` calls `read_batch` in each scan and then `store_batch`. `addresses.py` calls `update_subscription`
+whenever addresses change.
+"""
 
 from __future__ import annotations
 
@@ -17,17 +23,22 @@ from osprotocol._tracing.error_log import ErrorLog, is_outage
 from osprotocol._values.json import decode_or
 
 _CURSOR_SETTING: Final = "outcomes"
-"""Has the journal cursor. It does not exist while no address subscribes to results or problems."""
+"""The setting with the journal cursor. It does not exist while no address subscribes to results or problems."""
 _RUN_ENDS: Final = ("run.completed", "run.failed", "run.cancelled")
 _RESULT_EVENTS: Final = (*_RUN_ENDS, "request.closed")
 _CAUSED_BY_PEOPLE: Final = ("request.closed", "run.cancelled")
+"""The event types whose data may name the person who caused them, under ``by``."""
 _DECIDED: Final = ("approved", "rejected", "answered", "expired")
+"""The outcomes of a request that its run's starters are notified of."""
 
 
 def update_subscription(transaction: Transaction) -> None:
-    """Start reading the journal at its end if an address subscribes to results or problems; otherwise stop."""
-    addresses = (one for of_owner in addresses_by_owner(transaction.rows).values() for one in of_owner)
-    if not any(one["outcomes"] or one.get("problems") for one in addresses):
+    """Create the cursor at the journal's end once an address subscribes, and delete it once none does."""
+    addresses = (
+        address for owner_addresses in addresses_by_owner(transaction.rows).values() for address in owner_addresses
+    )
+    # "outcomes" is the stored name of the subscription to results.
+    if not any(address["outcomes"] or address.get("problems") for address in addresses):
         transaction.execute("forget_setting", _CURSOR_SETTING)
     elif read_setting(transaction.rows, _CURSOR_SETTING) is None:
         transaction.execute("put_setting", _CURSOR_SETTING, str(end_of_journal(transaction)))
@@ -39,11 +50,11 @@ def read_batch(
     """Read the next events. Return the batch to store, if any, and whether there may be more events to read.
 
     Args:
-        reader: the database.
-        journal: this process's position.
-        recipients: the subscribers.
-        now: when the notifications are due.
-        errors: gets the error of an event that cannot be read, which is then skipped.
+        reader: reads the database.
+        journal: how far this process has read.
+        recipients: the users and their destinations.
+        now: the instant at which the notifications become due.
+        errors: logs the error of an event that cannot be read, which is then skipped.
     """
     cursor = read_setting(reader.query, _CURSOR_SETTING)
     if cursor is None:
@@ -59,19 +70,25 @@ def read_batch(
 
 
 def _notifications_of(reader: Reader, recipients: Recipients, header: EventHeader, now: int) -> list[Notification]:
-    """Return the notifications of an event: for the starters of its run, except the person who caused it.
+    """Return the notifications for an event, one for each subscribed destination of the run's starters.
 
-    A failed run is also a problem.
+    A failed run also goes to the destinations that subscribe to problems. The person who caused the event is not
+    notified.
     """
     rows = reader.rows("started_run", (header.run,))
     if not rows:
         return []
     [(parent, policy)] = rows
     owners = dict.fromkeys(map(recipients.owner_of, parse_policy(policy).starters))
-    subscribed = [one for owner in owners for one in recipients.destinations_of(owner) if one.wants_results]
+    subscribed = [
+        destination
+        for owner in owners
+        for destination in recipients.destinations_of(owner)
+        if destination.wants_results
+    ]
     if header.type == "run.failed":
         subscribed += recipients.problem_destinations
-    if not subscribed or (header.type in _RUN_ENDS and parent is not None):  # a child run is part of its parent
+    if not subscribed or (header.type in _RUN_ENDS and parent is not None):  # A child run's end is left to its parent.
         return []
     event = read_event(reader, header) if header.type in _CAUSED_BY_PEOPLE else None
     data = decode_or(event.value, dict, {}) if event else {}
@@ -82,13 +99,16 @@ def _notifications_of(reader: Reader, recipients: Recipients, header: EventHeade
             return []
         request_key = request.key
     actor = recipients.owner_of(data.get("by") or "")
+    # Revision 0 marks a result, and request key 0 means that it is the run's own.
     return [
-        Notification(header.run, request_key, one.id, 0, now) for one in dict.fromkeys(subscribed) if one.owner != actor
+        Notification(header.run, request_key, destination.id, 0, now)
+        for destination in dict.fromkeys(subscribed)
+        if destination.owner != actor
     ]
 
 
 def store_batch(transaction: Transaction, batch: Batch[Notification]) -> None:
-    """Move the cursor and add the notifications to the outbox, unless another server has moved it meanwhile."""
+    """Move the cursor and add the notifications to the outbox, unless another server has moved the cursor first."""
     if transaction.try_execute("move_setting", _CURSOR_SETTING, str(batch.cursor), str(batch.next_cursor)):
         for notification in batch.items:
             transaction.execute("add_notification", *notification)

@@ -1,4 +1,9 @@
-"""The background services that deliver webhooks: one dispatcher for each webhook, and a supervisor that starts them."""
+"""The background jobs that deliver outgoing webhooks: a dispatcher for each, and a supervisor that starts them.
+
+A *delivery* is one event to be posted to one webhook. A dispatcher turns new events into deliveries, sends those that
+are due, and records the results. `outbox.py` has the claims and the retry rules, and `server/outbound/webhooks.py`
+makes the HTTP requests. Each webhook has its own dispatcher, so a slow endpoint delays no other.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +25,7 @@ from osprotocol._tracing.error_log import ErrorLog, is_outage
 from osprotocol.errors import EngineClosedError
 
 Send = Callable[[Webhook, list[Delivery]], Awaitable[list[SendResult]]]
-"""Tries deliveries of different runs concurrently, and returns the result of each."""
+"""Tries deliveries of different runs concurrently, and returns their results in the same order."""
 
 _PAUSE_S: Final = 0.05
 
@@ -31,8 +36,8 @@ class _Work(NamedTuple):
     """What there is to do for a webhook.
 
     Attributes:
-        batch: new deliveries to store.
-        due_at: when the next try is due.
+        batch: the new deliveries and journal cursor to store; None if there is nothing to store.
+        due_at: when the next try is due; None if no delivery is pending.
         has_more: the journal may have more events to read now.
     """
 
@@ -42,13 +47,13 @@ class _Work(NamedTuple):
 
 
 class WebhookDispatcher(BackgroundService):
-    """Reads the journal for one webhook and sends its deliveries. Several processes may run one each without loss.
+    """Reads the journal for one webhook and sends its deliveries. Several processes may each run one for it.
 
     Args:
-        database: has the journal and the outbox.
-        name: of the webhook.
+        database: the database with the journal and the outbox.
+        name: the webhook's name.
         send: tries deliveries.
-        server_url: for the links in payloads.
+        server_url: the start of the links in payloads.
     """
 
     def __init__(self, database: Database, name: str, send: Send, server_url: str) -> None:
@@ -57,8 +62,10 @@ class WebhookDispatcher(BackgroundService):
         self._journal = JournalCursor()
 
     async def work(self) -> int | None:
-        """Send everything that is due, and return when the next try is."""
+        """Send everything that is due, and return when the next try is due; None if nothing is pending."""
         database = self._database
+        # The results of one round are stored by the next round's commit, which also adds and claims the next
+        # deliveries.
         results: Results = []
         while True:
             await asyncio.sleep(0)  # SQLite reads on the event loop, which a long backlog must not block
@@ -78,12 +85,14 @@ class WebhookDispatcher(BackgroundService):
             results = await self._deliver(webhook, claimed) if webhook is not None and claimed else []
 
     async def _deliver(self, webhook: Webhook, claimed: list[Delivery]) -> Results:
+        """Try the claimed deliveries, and return each with its result. If cancelled, release the claims."""
         try:
             results = await self._send(webhook, claimed)
         except asyncio.CancelledError:
             await self._database.commit(partial(outbox.release, name=self._name, claimed=claimed))
             raise
         problem = next((result.problem for result in results if result.problem is not None), None)
+        # Log only the first failure of a series.
         if problem is not None and not webhook.failures:
             _log.warning("webhook %s: %s; it is tried again", self._name, problem)
         return list(zip(claimed, results, strict=True))
@@ -94,16 +103,19 @@ class WebhookDispatcher(BackgroundService):
         if webhook is None or webhook.off_at is not None:
             return _Work()
         batch, has_more = None, False
-        [(pending, _oldest_at)] = reader.rows("count_deliveries", (self._name,))
-        if pending < MAX_PENDING:
+        [(pending_count, _oldest_at)] = reader.rows("count_deliveries", (self._name,))
+        if pending_count < MAX_PENDING:
             deliveries_of = partial(self._deliveries_of, reader)
             batch = self._journal.read(reader, webhook.cursor, webhook.event_types, deliveries_of, max_items=BATCH_SIZE)
             has_more = self._journal.has_more
-        first = next(map(Delivery._make, reader.rows("due_deliveries", (self._name, ALL_ROWS, 1))), None)
-        due_at = None if first is None else max(first.next_at or 0, webhook.next_at)
+        # With `ALL_ROWS` in place of the current instant, the query returns the next delivery even if it is not due
+        # yet.
+        next_delivery = next(map(Delivery._make, reader.rows("due_deliveries", (self._name, ALL_ROWS, 1))), None)
+        due_at = None if next_delivery is None else max(next_delivery.next_at or 0, webhook.next_at)
         return _Work(batch, due_at, has_more)
 
     def _deliveries_of(self, reader: Reader, header: EventHeader) -> list[Delivery]:
+        """Return an event's delivery in a list. The list is empty if there is none, or if the event cannot be read."""
         delivery = None
         with self._errors.guard(f"webhook {self._name} leaves out event {header.id}", unless=is_outage):
             delivery = payloads.delivery_of(reader, header, self._server_url)
@@ -111,7 +123,10 @@ class WebhookDispatcher(BackgroundService):
 
 
 class WebhookSupervisor(BackgroundService):
-    """Runs a `WebhookDispatcher` for each webhook, including those that are added later."""
+    """Runs a `WebhookDispatcher` for each webhook, including those that are added later.
+
+    The dispatcher of a deleted webhook keeps running, and finds nothing to do.
+    """
 
     def __init__(self, database: Database, send: Send, server_url: str) -> None:
         super().__init__(database, "webhooks", min_pause_s=_PAUSE_S)
@@ -137,6 +152,6 @@ class WebhookSupervisor(BackgroundService):
     async def stop(self) -> None:
         """Stop all dispatchers, which release their claims."""
         try:
-            await super().stop()  # first, so that it starts no further one
+            await super().stop()  # Stop the supervisor first, so that it starts no further dispatcher.
         finally:
             await asyncio.gather(*(dispatcher.stop() for dispatcher in self._dispatchers_by_name.values()))

@@ -1,4 +1,9 @@
-"""`WebhookEndpoints`: configures outgoing webhooks and reports their state."""
+"""`WebhookEndpoints`: configures outgoing webhooks and reports their state, for the API and ``osp webhook``.
+
+A webhook posts the events that it subscribes to. Its *cursor* is the id of the last journal event that was read for it.
+Each matching event up to there has become a *delivery*, which stays in the outbox until it arrives or is abandoned.
+`dispatcher.py` does the reading and sending.
+"""
 
 from __future__ import annotations
 
@@ -29,6 +34,7 @@ DEFAULT_EVENTS: Final = (
 SECRET_PREFIX: Final = "whsec_"
 _SECRET_BITS: Final = 256
 _OLD_SECRET_LIFETIME_US: Final = 24 * 3_600 * US_PER_S
+"""How long the previous secret also signs deliveries after a rotation, so that the endpoint has time to switch."""
 _SHOWN_FAILURES: Final = 20
 
 
@@ -67,14 +73,16 @@ class WebhookEndpoints:
     ) -> str | None:
         """Add a webhook for the events from now on, and return its secret.
 
-        If the name exists, change the URL and events and return None: the webhook keeps its secret and its cursor.
+        If the name exists, change the URL and events and return None: the webhook keeps its secret and its unsent
+        events.
 
         Args:
-            name: of the webhook.
+            name: the webhook's name.
             url: where deliveries are posted.
             events: event types, or patterns such as ``run.*``; empty means `DEFAULT_EVENTS`.
-            private: whether the URL may lead into the server's network. None keeps the value if the URL is the same.
-            by: who makes the change.
+            private: whether the URL may lead into the server's network. None keeps the value if the URL is the same,
+                and otherwise means False.
+            by: the person who makes the change.
 
         Raises:
             InvalidNameError, InvalidOptionError: the name, the URL or an event is invalid.
@@ -82,27 +90,32 @@ class WebhookEndpoints:
         check_name(name, "webhook name")
         patterns, secret = encode(_check_events(events)), new_secret(self._secret_ids)
         before, skipped_to = await self._find_or_none(name), 0
+        # The stored cursor may lag, because a dispatcher skips unwanted events in memory. Find how far it can move
+        # under the old patterns. That may read many events, so it is done outside the transaction.
         if before is not None:
             skipped_to, _ = await self._database.read(lambda reader: peek(reader, before.cursor, before.event_types))
 
         def put(transaction: Transaction) -> str | None:
-            known = outbox.find_webhook(transaction.rows, name)
-            is_private = private if private is not None else known is not None and known.url == url and known.private
+            existing = outbox.find_webhook(transaction.rows, name)
+            is_private = (
+                private if private is not None else existing is not None and existing.url == url and existing.private
+            )
             check_url(url, is_private=bool(is_private))
-            if known is None:
+            if existing is None:
                 cursor, now = end_of_journal(transaction), transaction.now
-                new = Webhook(
+                # The None and 0 values mean: no previous secret, no failures, no pause, and not switched off.
+                webhook = Webhook(
                     name, url, patterns, int(is_private), secret, None, None, cursor, 0, None, 0, None, None, now
                 )
-                transaction.execute("add_webhook", *new)
+                transaction.execute("add_webhook", *webhook)
             else:
-                if before is not None and patterns != known.events:
+                if before is not None and patterns != existing.events:
                     # The new patterns must not select past events that the old ones skipped.
                     transaction.execute("move_webhook", name, before.cursor, skipped_to)
                 transaction.execute("change_webhook", name, url, patterns, int(is_private))
             detail = {"webhook": name, "host": urlsplit(url).hostname, "events": decode(patterns)}
             transaction.audit("webhook.set", acting.get(), None, detail | {"private": bool(is_private)}, by=by)
-            return secret if known is None else None
+            return secret if existing is None else None
 
         added_secret = await self._database.write(put)
         self._database.wake_subscribers()
@@ -183,6 +196,8 @@ class WebhookEndpoints:
     async def _change(
         self, name: str, action: str, change: Callable[[Transaction, Webhook], None], by: str, **detail: Any
     ) -> None:
+        """Call `change` on a webhook and add the audit record `action` in one commit, and then wake the dispatchers."""
+
         def change_and_audit(transaction: Transaction) -> None:
             webhook = outbox.find_webhook(transaction.rows, name)
             if webhook is None:
@@ -195,16 +210,18 @@ class WebhookEndpoints:
 
 
 def new_secret(ids: Ids) -> str:
-    """Return a new secret in the format of Standard Webhooks."""
+    """Return a new signing secret, in the format of the Standard Webhooks specification."""
     return SECRET_PREFIX + base64.b64encode(ids.bits(_SECRET_BITS).to_bytes(_SECRET_BITS // 8, "big")).decode()
 
 
 def check_url(url: str, *, is_private: bool) -> None:
-    """Reject a URL that a webhook cannot have.
+    """Check the form of a URL that the server will post to. Only with `is_private` may it use plain HTTP.
+
+    The host is not resolved here, so this does not check which network it is in.
 
     Raises:
-        InvalidOptionError: with what is wrong.
-        LimitExceededError: it is too long.
+        InvalidOptionError: the URL is invalid or not allowed.
+        LimitExceededError: the URL is too long.
     """
     if len(url) > limits.URL_CHARACTERS:
         raise LimitExceededError("URL of a webhook", len(url), "URL_CHARACTERS", limits.URL_CHARACTERS)
@@ -228,9 +245,11 @@ def _check_events(patterns: Sequence[str]) -> tuple[str, ...]:
     Raises:
         InvalidOptionError: a pattern matches no event type.
     """
-    for one in patterns:
-        if not types_matching(one):
-            raise InvalidOptionError("event", f"{one[:60]!r} does not exist; use names such as run.failed or request.*")
+    for pattern in patterns:
+        if not types_matching(pattern):
+            raise InvalidOptionError(
+                "event", f"{pattern[:60]!r} does not exist; use names such as run.failed or request.*"
+            )
     return tuple(dict.fromkeys(patterns)) or DEFAULT_EVENTS
 
 
@@ -242,6 +261,7 @@ def all_info(reader: Reader) -> list[WebhookInfo]:
 def _info(reader: Reader, webhook: Webhook) -> WebhookInfo:
     [(pending, oldest_at)] = reader.rows("count_deliveries", (webhook.name,))
     failed = [Delivery._make(row) for row in reader.rows("failed_deliveries", (webhook.name, _SHOWN_FAILURES))]
+    # Without a pending delivery, events may still be waiting in the journal, for example if no server runs.
     if oldest_at is None:
         oldest_at = oldest_unread_at(reader, webhook.cursor, webhook.event_types)
     instants = {"off_at": webhook.off_at, "failing_since": webhook.failing_since, "oldest_at": oldest_at}

@@ -1,7 +1,12 @@
-"""The webhook outbox: pending deliveries, their claims, and the results of their tries.
+"""The webhook outbox: pending deliveries, their claims, and the rules for retrying them.
 
-An event is first in the journal beyond the webhook's cursor, then a pending delivery, then delivered. Each step is one
-commit, so a crash repeats at most one try. A process claims a delivery for a minute; after that, any process may.
+An event is first in the journal beyond the webhook's cursor, then a pending *delivery*, and then delivered, which
+deletes the row. Each step is one commit, so a crash repeats at most one try. The deliveries of one run are sent in
+order, one at a time.
+
+`dispatcher.py` calls `advance`, sends the deliveries that it returns, and passes the results to the next call. A
+process *claims* a delivery by raising its `tries` and postponing it for a minute; after that, any process may claim it.
+The `tries` also act as a fence: a failure or release from an expired claim changes nothing in the delivery's row.
 """
 
 from __future__ import annotations
@@ -18,28 +23,35 @@ from osprotocol._store.directory import Query
 from osprotocol._store.transaction import Transaction
 
 CLAIM_US: Final = 60 * US_PER_S
-"""Longer than any try takes."""
+"""How long a claim lasts, which is longer than any try takes."""
 RETRY_WINDOW_US: Final = 5 * 86_400 * US_PER_S
-"""After this long, a delivery is abandoned if others were accepted meanwhile; else the webhook is switched off."""
+"""How long failures are retried.
+
+After that, a delivery is abandoned if the endpoint accepted others meanwhile. If it accepted none, the webhook is
+switched off.
+"""
 BATCH_SIZE: Final = 20
 MAX_PENDING: Final = 1_000
-"""Deliveries of one webhook; further events wait in the journal."""
+"""The most pending deliveries of one webhook. Further events wait in the journal."""
 _OUTAGE_FAILURES: Final = 20
 """After this many consecutive failures the endpoint counts as down, and is probed with one delivery at a time."""
 _PROBE_INTERVAL_US: Final = 300 * US_PER_S
-"""Kept short, because the endpoint may be up and reject only the last deliveries."""
+"""The pause between probes. It is short, because the endpoint may be up and only reject the latest deliveries."""
 _OFF_REASON: Final = "nothing was accepted for 5 days; the last problem: {problem}"
 
 
 class Delivery(NamedTuple):
-    """A row of ``deliveries``.
+    """A row of ``deliveries``: one event to post to one webhook.
 
     Attributes:
-        event: the id of its event in the journal.
-        id: the same on each try and from each process.
+        event: the id of the event in the journal.
+        run: the key of the event's run.
+        id: the id that the endpoint sees, which is the same on each try and from each process.
         at: the instant of the event.
-        next_at: when the next try is due; None once it was abandoned.
-        problem: of the last failed try.
+        tries: how often the delivery has been claimed.
+        failing_since: when this delivery first failed; None if it has not.
+        next_at: when the next try is due; None once the delivery is abandoned.
+        problem: why the last try failed.
     """
 
     event: int
@@ -65,29 +77,43 @@ def find_webhook(fetch: Query, name: str) -> Webhook | None:
 def advance(
     transaction: Transaction, name: str, results: Results, batch: Batch[Delivery] | None, random: Callable[[], float]
 ) -> tuple[Webhook | None, list[Delivery]]:
-    """Record the last tries, add new deliveries and claim those that are due. Return the webhook and the claimed ones.
+    """Record the results of the last tries, add new deliveries, and claim those that are due.
 
     Args:
-        transaction: all of it is one commit.
-        name: of the webhook.
-        results: of the deliveries that this process had claimed.
+        transaction: the one transaction for all three steps.
+        name: the webhook's name.
+        results: the deliveries that this process had claimed, each with its result.
         batch: what this process has read from the journal. It is dropped if another process has moved the cursor.
-        random: returns numbers from 0 to 1.
+        random: returns a number from 0 to 1, for the jitter.
+
+    Returns:
+        The webhook, or None if it was deleted, and the claimed deliveries. Nothing is added or claimed for a webhook
+        that is deleted or switched off.
     """
     webhook = find_webhook(transaction.rows, name)
     if webhook is not None and results:
         _record_results(transaction, webhook, results, random)
+        # The results may have paused the webhook or switched it off.
         webhook = find_webhook(transaction.rows, name)
     if webhook is None or webhook.off_at is not None:
         return webhook, []
     if batch is not None and transaction.try_execute("move_webhook", name, batch.cursor, batch.next_cursor):
-        for new in batch.items:
-            transaction.execute("add_delivery", name, new.event, new.run, new.id, new.at, new.body, transaction.now)
+        for delivery in batch.items:
+            transaction.execute(
+                "add_delivery",
+                name,
+                delivery.event,
+                delivery.run,
+                delivery.id,
+                delivery.at,
+                delivery.body,
+                transaction.now,
+            )
     return webhook, _claim(transaction, webhook)
 
 
 def _claim(transaction: Transaction, webhook: Webhook) -> list[Delivery]:
-    """Claim the due deliveries for this process."""
+    """Claim the due deliveries for this process, and return those that no other process has claimed first."""
     now = transaction.now
     if webhook.next_at > now:
         return []
@@ -101,14 +127,25 @@ def _claim(transaction: Transaction, webhook: Webhook) -> list[Delivery]:
 
 
 def _record_results(transaction: Transaction, webhook: Webhook, results: Results, random: Callable[[], float]) -> None:
-    """Record the successes first, so that a failure in the same batch starts a new series of failures."""
+    """Delete the deliveries that arrived, reschedule the others, and update the webhook's series of failures.
+
+    A *series* is the webhook's consecutive failures, of any deliveries. Successes are recorded first and end the
+    series, so a failure in the same batch starts a new one. A failed delivery is retried after a backoff, except in
+    these cases:
+
+    - The endpoint says that it is gone: the webhook is switched off.
+    - The delivery is exhausted, and has been failing since before the series began, so others were accepted meanwhile:
+      the delivery is abandoned.
+    - The series is exhausted: the webhook is switched off.
+    """
     name, now = webhook.name, transaction.now
     failures, failing_since, next_at = webhook.failures, webhook.failing_since, webhook.next_at
     delivered = [delivery for delivery, result in results if result.problem is None]
     for delivery in delivered:
         transaction.execute("delete_delivery", name, delivery.run, delivery.event)
     if delivered and failing_since is not None:
-        transaction.execute("hurry_deliveries", name, failing_since, now)  # the endpoint has recovered
+        # The endpoint has recovered, so retry at once what first failed during the series.
+        transaction.execute("hurry_deliveries", name, failing_since, now)
         failures, failing_since, next_at = 0, None, 0
     for delivery, result in results:
         if result.problem is None:
@@ -116,22 +153,23 @@ def _record_results(transaction: Transaction, webhook: Webhook, results: Results
         # After a success in the same batch, the series starts a microsecond later than this delivery's own failure:
         # a rejection while others were accepted is not an outage.
         failures, failing_since = failures + 1, now + bool(delivered) if failing_since is None else failing_since
-        since = now if delivery.failing_since is None else delivery.failing_since
+        delivery_failing_since = now if delivery.failing_since is None else delivery.failing_since
         due_at: int | None = now + max(backoff_us(delivery.tries, random), result.wait_us)
         if result.is_gone:
             switch_off(transaction, name, result.problem)
-        elif since < failing_since and _is_exhausted(delivery.tries, now - since):
+        elif delivery_failing_since < failing_since and _is_exhausted(delivery.tries, now - delivery_failing_since):
             due_at, failures, failing_since = None, 0, None
         elif _is_exhausted(failures, now - failing_since):
             switch_off(transaction, name, _OFF_REASON.format(problem=result.problem))
-        failed = name, delivery.run, delivery.event, delivery.tries
-        transaction.execute("fail_delivery", *failed, since, due_at, result.problem)
+        row_key = name, delivery.run, delivery.event, delivery.tries
+        transaction.execute("fail_delivery", *row_key, delivery_failing_since, due_at, result.problem)
         if failures >= _OUTAGE_FAILURES:
             next_at = max(next_at, now + _PROBE_INTERVAL_US)
-        if result.wait_us:  # it limits the sender, not this one message
+        if result.wait_us:  # A requested wait applies to the whole webhook, not only to this delivery.
             next_at = max(next_at, now + result.wait_us)
     if (failures, failing_since, next_at) != (webhook.failures, webhook.failing_since, webhook.next_at):
         transaction.execute("note_failures", name, failures, failing_since, next_at)
+        # Delete the abandoned deliveries that have been listed for long enough.
         transaction.execute("forget_deliveries", name, now - WEBHOOK_RETENTION_US)
 
 

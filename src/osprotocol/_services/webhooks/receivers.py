@@ -1,4 +1,8 @@
-"""`Receivers`: the endpoints that accept webhooks from other services."""
+"""`Receivers`: the configuration of the endpoints that accept webhooks from other services.
+
+A receiver turns each signed HTTP request, a *delivery*, into a new run or into a message for a waiting run. This module
+only stores the receivers. `server/routes/receivers.py` and `server/inbound/` handle the deliveries.
+"""
 
 from __future__ import annotations
 
@@ -13,10 +17,10 @@ from osprotocol.errors import ReceiverNotFoundError
 
 
 class Receiver(NamedTuple):
-    """One endpoint for incoming webhooks.
+    """One endpoint for incoming webhooks. The fields are the table's columns, in order.
 
     Attributes:
-        scheme: how deliveries are signed.
+        scheme: the name of the method with which the sender signs deliveries.
         secret: the signing secret.
         key_path: the path of the message key in the body, such as ``data.object.metadata.order``.
         workflow: each delivery starts a run of this workflow; with None, it sends a message instead.
@@ -63,7 +67,11 @@ class Receivers:
         await self._database.write(put)
 
     async def record_skipped(self, name: str, delivery: str, event: str | None, reason: str) -> None:
-        """Add an audit record for a delivery that was acknowledged, but became neither a run nor a message."""
+        """Record a delivery that the receiver `name` acknowledged, but turned into neither a run nor a message.
+
+        This adds an audit record, and counts toward the incident ``skipped``. `delivery` and `event` are the sender's
+        id and event type.
+        """
         detail = {"receiver": name, "delivery": delivery, "event": event, "reason": reason}
 
         def record(transaction: Transaction) -> None:
