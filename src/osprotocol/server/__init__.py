@@ -1,4 +1,7 @@
-"""The server: the HTTP API, live events and the console over one client. Needs the extra ``server``."""
+"""The HTTP server: the API, live event streams and the web console. Needs the extra ``server``.
+
+`app.py` builds the ASGI application around one client, and `serve.py` runs it.
+"""
 
 from osprotocol._foundation.extras import require_extra
 

@@ -1,4 +1,8 @@
-"""`create_app`: the API and the console over one client, as an ASGI application."""
+"""Builds the server's ASGI application from its routes, shared state and middleware.
+
+`serve.py` calls `create_app`. Objects that all requests share are stored on ``app.state``, where routes find them
+through helpers such as `RequestState` in `state.py`. To add a module of API routes, list it in `_MODULES`.
+"""
 
 from __future__ import annotations
 
@@ -53,7 +57,7 @@ if TYPE_CHECKING:
     from osprotocol._engine.engine import EmbeddedEngine
     from osprotocol._services.services import Services
 
-# "/runs/bulk" has to come before "/runs/{run_id}".
+# The first matching route wins, so the order matters: "/runs/bulk" has to come before "/runs/{run_id}".
 _MODULES = (
     workflows, operations, runs, requests, messages, conversation, schedules,
     receivers, webhooks, events, statistics, people, reach,
@@ -63,22 +67,25 @@ _MODULES = (
 API_ROUTERS = tuple(module.router for module in _MODULES)
 _API_ROUTES = tuple(route for router in API_ROUTERS for route in router.routes)
 _OTHER_ROUTES = (*console.routes(), *mcp_mount.router.routes, *a2a.router.routes)
+"""The routes that the OpenAPI description leaves out: the console, MCP and A2A."""
 _FIRST_SEGMENTS = frozenset(cast("Route", route).path.split("/")[1] for route in (*_API_ROUTES, *_OTHER_ROUTES))
-"""What the paths of the routes begin with, such as ``api`` and ``runs``."""
+"""The first path segment of every route, such as ``api`` and ``runs``."""
 
 
 def create_app(client: Client, books: Services, settings: ServerSettings) -> FastAPI:
-    """The server's application. The caller opens and closes the client.
+    """Return the complete application: the API, the console, and the endpoints for agents.
 
     Args:
-        client: the runs; connected.
-        books: the services of the client's database.
-        settings: how it behaves.
+        client: a connected client with an embedded engine. The caller opens and closes it.
+        books: the services of the client's database, such as users, tokens and the audit log.
+        settings: the server's configuration.
     """
     app = api()
     engine, services = cast("EmbeddedEngine", engine_of(client)), books
     hub = Hub(engine, settings)
-    engine.router.on_failover.append(hub._finish_all)  # clients then read their runs again, also those just started
+    # A database failover ends all live streams, so that clients read their runs again, including runs that they have
+    # just started.
+    engine.router.on_failover.append(hub._finish_all)
     app.state.shared = AppState(client, engine, services, settings, hub)
     app.state.authenticator = Authenticator(settings, services)
     metrics = app.state.metrics = Metrics(hub)
@@ -88,8 +95,11 @@ def create_app(client: Client, books: Services, settings: ServerSettings) -> Fas
     error_handlers.install(app)
     app.state.mcp = mcp_mount.McpMount(app.state.authenticator.server_key)
     app.router.routes.extend(_OTHER_ROUTES)
+    # Each middleware wraps those before it, so a request passes through them from the last to the first.
     app.add_middleware(OldClients)
     app.add_middleware(DatabaseWatch, engine)
+    # This builds Starlette's middleware stack and wraps it in the security checks. `add_middleware` cannot be used
+    # afterwards, so the remaining middleware wraps the stack directly.
     middleware.install(app, settings, unfinished_page)
     app.middleware_stack = Measured(CountedRefusals(app.middleware_stack, services), metrics)  # type: ignore[arg-type]
     if settings.prefix:
@@ -98,7 +108,10 @@ def create_app(client: Client, books: Services, settings: ServerSettings) -> Fas
 
 
 def api() -> FastAPI:
-    """The routes of the API and their description, without anything behind them."""
+    """Return an application with only the API's routes and their OpenAPI description.
+
+    It has no state behind the routes, so it can be inspected without a database. `create_app` completes it.
+    """
     app = FastAPI(
         title="osprotocol",
         version=__version__,
@@ -110,7 +123,7 @@ def api() -> FastAPI:
         # FastAPI's spans and logs would export URLs, and those of callbacks and sign-in links are secrets.
         telemetry={"tracing": False, "logs": False},
     )
-    # As they are: `include_router` would analyse every one of them again, for every application.
+    # Add the route objects directly, because `include_router` would analyze each route again for every application.
     app.router.routes.extend(_API_ROUTES)
     app.state.description = cache(lambda: describe(app, API_ROUTERS))
     return app
@@ -118,6 +131,7 @@ def api() -> FastAPI:
 
 @asynccontextmanager
 async def _lifespan(app: FastAPI) -> AsyncIterator[None]:
+    """Start importing the MCP SDK at startup, and close the live streams and the MCP server at shutdown."""
     app.state.mcp.preload()
     yield
     await app.state.shared.hub.close()

@@ -1,4 +1,12 @@
-"""The Agent2Agent protocol, version 1.0, over JSON-RPC: each run is a task for other agents."""
+"""The endpoint of the Agent2Agent protocol (A2A) 1.0, through which other agents start and follow runs.
+
+An agent reads the *agent card* to learn the *skills* on offer, which are the workflows. It then sends a *message* over
+JSON-RPC, which starts a run or answers a request of a run. A2A calls the run a *task*, and a conversation of several
+tasks a *context*. ``/a2a`` offers every workflow, and ``/a2a/WORKFLOW`` offers a single one.
+
+`_answer` validates each call and dispatches it to `_Methods`. `a2a_messages.py` reads incoming messages, `a2a_tasks.py`
+renders runs as tasks, and `a2a_responses.py` sends the responses that take time.
+"""
 
 from __future__ import annotations
 
@@ -34,6 +42,7 @@ from osprotocol.server.state import RequestState, ScopedState
 
 router = APIRouter(include_in_schema=False)
 Reader = Annotated[Principal, allow(Permission.READ)]
+"""The type of a route parameter that makes FastAPI authenticate the caller and require the permission to read."""
 
 VERSION = "1.0"
 _CODES = {
@@ -44,35 +53,43 @@ _CODES = {
     "CONTENT_TYPE_NOT_SUPPORTED": -32005,
     "VERSION_NOT_SUPPORTED": -32009,
 }
+"""The JSON-RPC code of each error that A2A defines, by the error's name."""
+# The standard error codes of JSON-RPC 2.0.
 _NOT_JSON, _NO_REQUEST, _NO_METHOD, _INVALID, _INTERNAL = -32700, -32600, -32601, -32602, -32603
 _CLEANUP_S = 10.0
-"""How long a cancel waits for the cleanup of its run."""
+"""How long ``CancelTask`` waits for the run to finish its cleanup before it returns the task as it is."""
 _PAGE = 50
 _COUNTED = 10
-"""Pages that are read to say how many tasks there are."""
+"""The maximum number of pages that ``ListTasks`` reads for ``totalSize``. Beyond that, the total is too low."""
 
 
 class A2AError(Exception):
-    """An error of the protocol: a JSON-RPC code, or the name of one of A2A's own errors."""
+    """An error of the protocol: a JSON-RPC code, or the name of one of A2A's own errors.
+
+    Attributes:
+        kind: a standard JSON-RPC code, or a key of `_CODES`.
+        message: the explanation for the caller.
+    """
 
     def __init__(self, kind: int | str, message: str) -> None:
         super().__init__(kind, message)
         self.kind, self.message = kind, message
 
     def shown(self) -> dict[str, Any]:
-        """As it goes out."""
-        told = {"code": _CODES.get(str(self.kind), self.kind), "message": redact_text(self.message)}
+        """Return the ``error`` object of a JSON-RPC response, with tokens redacted from the message."""
+        fields = {"code": _CODES.get(str(self.kind), self.kind), "message": redact_text(self.message)}
         if isinstance(self.kind, int):
-            return told
+            return fields
         info = {"@type": "type.googleapis.com/google.rpc.ErrorInfo", "reason": self.kind, "domain": "a2a-protocol.org"}
-        return {**told, "data": [info]}
+        return {**fields, "data": [info]}
 
 
 _TOLD = (A2AError, UnsupportedPartError, e.OSProtocolError)
-"""The errors that go out as errors of JSON-RPC."""
+"""The exceptions that are sent to the caller as JSON-RPC errors. Any other exception propagates."""
 
 
 def _error_of(error: Exception) -> A2AError:
+    """Translate an exception of `_TOLD` into an A2A error. Any other exception is raised again."""
     match error:
         case A2AError():
             return error
@@ -105,6 +122,7 @@ async def get_card_of_workflow(workflow: str, state: RequestState, principal: Re
 
 
 def _card(card: dict[str, Any]) -> Response:
+    """Return the HTTP response for an agent card. Only private caches may keep it, as it depends on the caller."""
     body = to_json(card)
     headers = {"ETag": f'"{hashlib.sha256(body).hexdigest()[:32]}"', "Cache-Control": "private, max-age=60"}
     return Response(body, headers=headers, media_type=JSON)
@@ -123,6 +141,11 @@ async def answer_agent_of_workflow(workflow: str, request: Request, state: Reque
 
 
 async def _answer(request: Request, state: ScopedState, workflow: str | None) -> Response:
+    """Validate a JSON-RPC call, and return its response: an event stream, a JSON result or a JSON-RPC error.
+
+    `workflow` is the workflow in the URL, or None for ``/a2a``. JSON-RPC errors have the HTTP status 200.
+    """
+    # This stays empty until the body is known to be valid, so that earlier errors are sent with a null id.
     call: dict[str, Any] = {}
     try:
         try:
@@ -139,35 +162,41 @@ async def _answer(request: Request, state: ScopedState, workflow: str | None) ->
             raise A2AError(_INVALID, "params must be an object")
         methods = _Methods(ServerGateway(state, "a2a"), workflow)
         if call["method"] in ("SendStreamingMessage", "SubscribeToTask"):
-            is_new = call["method"] == "SendStreamingMessage"
-            update = await (methods.take_message(params) if is_new else methods.find_unfinished(params))
+            sends_message = call["method"] == "SendStreamingMessage"
+            update = await (methods.take_message(params) if sends_message else methods.find_unfinished(params))
+            # The hub distributes the server's live events. `TaskStream` unsubscribes when the response ends.
             subscription = await state.hub.subscribe(state.principal, update.run_id)
-            return TaskStream(request, state, methods.gateway, subscription, call.get("id"), to_question=is_new)
+            return TaskStream(
+                request, state, methods.gateway, subscription, call.get("id"), ends_on_input_required=sends_message
+            )
+        # The method runs only when Starlette sends this response, so `_result` has to catch errors itself.
         return KeptAlive(partial(_result, methods, call, params), state.hub.pace)
     except _TOLD as error:
         return Response(_reply(call, error=_error_of(error).shown()), media_type=JSON)
 
 
 async def _result(methods: _Methods, call: dict[str, Any], params: dict[str, Any]) -> bytes:
+    """Run a method that does not stream, and return the JSON-RPC response with its result or error."""
     try:
         return _reply(call, result=await methods.call(call["method"], params))
     except _TOLD as error:
         return _reply(call, error=_error_of(error).shown())
 
 
-def _reply(call: dict[str, Any], **told: Any) -> bytes:
-    return to_json({"jsonrpc": "2.0", "id": call.get("id"), **told})
+def _reply(call: dict[str, Any], **outcome: Any) -> bytes:
+    """Return the JSON-RPC response to a call. Pass either ``result=`` or ``error=``."""
+    return to_json({"jsonrpc": "2.0", "id": call.get("id"), **outcome})
 
 
 # ----------------------------------------------------------------------------------------------------------- methods
 
 
 class _Methods:
-    """What other agents can call.
+    """The JSON-RPC methods of A2A, for one HTTP request.
 
     Args:
-        gateway: the runs, for whoever asks.
-        workflow: whose runs are tasks here; None for all.
+        gateway: acts on runs with the caller's permissions.
+        workflow: the only workflow whose runs are tasks at this URL; None for all workflows.
     """
 
     def __init__(self, gateway: ServerGateway, workflow: str | None) -> None:
@@ -175,10 +204,10 @@ class _Methods:
         self._workflow = workflow
 
     async def call(self, method: str, params: dict[str, Any]) -> Any:
-        """Do it.
+        """Run a method that does not stream, and return its JSON result.
 
         Raises:
-            A2AError: there is no such method, or it does not allow that.
+            A2AError: the method is unknown or unsupported, or it rejects the call.
         """
         methods: dict[str, Callable[[dict[str, Any]], Awaitable[Any]]] = {
             "SendMessage": self._send,
@@ -195,20 +224,22 @@ class _Methods:
         raise A2AError(_NO_METHOD, f"no method {method[:80]!r}")
 
     async def _find(self, task_id: Any) -> Update:
+        """Return the state of a task's run. A run of another workflow than the URL's counts as not found."""
+        # A missing id is replaced with a placeholder, whose lookup fails.
         update = await find(self.gateway.engine, str(task_id or "-"))
         if self._workflow not in (None, update.read().workflow):
             raise e.RunNotFoundError(update.run_id)
         return update
 
     async def find_unfinished(self, params: dict[str, Any]) -> Update:
-        """The task that is to be followed."""
+        """Return the run that ``SubscribeToTask`` names. A run that has ended is rejected."""
         update = await self._find(params.get("id"))
         if update.status.is_final:
             raise A2AError("UNSUPPORTED_OPERATION", f"task {update.run_id} is {update.status.value}; use GetTask")
         return update
 
     async def take_message(self, params: dict[str, Any]) -> Update:
-        """Start a run with a message, or give it to the run that it names."""
+        """Start a run from a message, or answer the run that its ``taskId`` names. Return the run's state."""
         message = check_message(params.get("message"))
         if message.get("taskId"):
             return await self._take_answer(message)
@@ -218,14 +249,16 @@ class _Methods:
                 CONTEXT: message.get("contextId") or digest[:32],
                 MESSAGE: message["messageId"][: limits.LABEL_VALUE_CHARACTERS],
             },
-            # Agents send a message again when they get no answer; another one may have the same id.
+            # Agents resend a message when they get no response, and that must not start a second run. The key covers
+            # the sender and the whole message, because different messages may have the same id.
             idempotency_key=f"a2a-{digest}",
         )
-        value = None if workflow.input_schema is None else value_in(message["parts"])  # agents always say something
+        # A message always has at least one part, so ignore the parts if the workflow takes no input.
+        value = None if workflow.input_schema is None else value_in(message["parts"])
         return await self.gateway.start(workflow.name, value, options)
 
     def _workflow_for(self, message: dict[str, Any]) -> WorkflowInfo:
-        """The workflow that a message is for: that of the address, the only one, or the one that it names."""
+        """Return the workflow that a message starts: the URL's, else its ``metadata.skill``, else the only one."""
         catalog = self.gateway.engine._catalog()
         metadata = message.get("metadata")
         name = self._workflow or (metadata.get("skill") if isinstance(metadata, dict) else None)
@@ -238,18 +271,24 @@ class _Methods:
         return catalog.describe(name)
 
     async def _take_answer(self, message: dict[str, Any]) -> Update:
+        """Answer an open approval or input request of the message's task, and return the run's new state."""
         update = await self._find(message["taskId"])
         if message.get("contextId") not in (None, "", context_of(update)):
             problem = f"task {update.run_id} belongs to another context"
             raise e.InvalidValueError("message", (("$.message.contextId", problem),))
-        asked = [one for one in await open_requests(self.gateway.engine, update) if one.kind in ("approval", "input")]
-        if update.status.is_final or not asked:
-            state = update.status.value if update.status.is_final else "not waiting for a message"
-            raise A2AError("UNSUPPORTED_OPERATION", f"task {update.run_id} is {state}")
-        await answer(self.gateway, update.run_id, asked, message["parts"])
+        answerable = [
+            request
+            for request in await open_requests(self.gateway.engine, update)
+            if request.kind in ("approval", "input")
+        ]
+        if update.status.is_final or not answerable:
+            description = update.status.value if update.status.is_final else "not waiting for a message"
+            raise A2AError("UNSUPPORTED_OPERATION", f"task {update.run_id} is {description}")
+        await answer(self.gateway, update.run_id, answerable, message["parts"])
         return await self.gateway.engine.get(update.run_id)
 
     async def _send(self, params: dict[str, Any]) -> Any:
+        """Handle ``SendMessage``. By default, wait a limited time for the run to end or to start awaiting something."""
         update = await self.take_message(params)
         configuration = params.get("configuration")
         if not (isinstance(configuration, dict) and configuration.get("returnImmediately")):
@@ -267,38 +306,47 @@ class _Methods:
             await self.gateway.cancel(update.run_id, None)
         except (e.InvalidTransitionError, e.CancelVetoedError) as error:
             raise A2AError("TASK_NOT_CANCELABLE", str(error)) from None
-        update = await wait_until(self.gateway.engine, update.run_id, lambda now: now.status.is_final, _CLEANUP_S)
+        update = await wait_until(
+            self.gateway.engine, update.run_id, lambda current: current.status.is_final, _CLEANUP_S
+        )
         return await task_of(self.gateway, update)
 
     async def _list(self, params: dict[str, Any]) -> Any:
-        size, state, context = params.get("pageSize", _PAGE), params.get("status"), params.get("contextId")
+        """Handle ``ListTasks``. A page that is filtered by state may have fewer than ``pageSize`` tasks."""
+        size, task_state, context = params.get("pageSize", _PAGE), params.get("status"), params.get("contextId")
         if not isinstance(size, int) or not 1 <= size <= 100:
             raise A2AError(_INVALID, "pageSize must be from 1 to 100")
         for name in ("contextId", "pageToken", "status"):
             if not isinstance(params.get(name, ""), str):
                 raise A2AError(_INVALID, f"{name} must be a text")
-        statuses = [status for status, name in STATES.items() if name == state]
-        if state == "TASK_STATE_INPUT_REQUIRED":
+        statuses = [status for status, name in STATES.items() if name == task_state]
+        # An awaiting run is INPUT_REQUIRED if it has a request that an agent could answer, and WORKING otherwise. The
+        # store cannot filter on that, so both states read all awaiting runs, and the tasks are filtered below.
+        if task_state == "TASK_STATE_INPUT_REQUIRED":
             statuses = [RunStatus.AWAITING]
-        elif state == "TASK_STATE_WORKING":
+        elif task_state == "TASK_STATE_WORKING":
             statuses.append(RunStatus.AWAITING)
-        elif state and not statuses:
-            raise A2AError(_INVALID, f"no task has the status {str(state)[:40]!r}")
-        chosen = Filter(tuple(statuses), self._workflow, {CONTEXT: context} if context else {})
+        elif task_state and not statuses:
+            raise A2AError(_INVALID, f"no task has the status {str(task_state)[:40]!r}")
+        run_filter = Filter(tuple(statuses), self._workflow, {CONTEXT: context} if context else {})
         engine = self.gateway.engine
-        page = await engine.list_runs(chosen, size, params.get("pageToken") or None)
+        page = await engine.list_runs(run_filter, size, params.get("pageToken") or None)
         updates = [await engine.get(run.id) for run in page.items]
         with_artifacts = bool(params.get("includeArtifacts"))
         tasks = [await task_of(self.gateway, update, with_artifacts=with_artifacts) for update in updates]
-        tasks = [task for task in tasks if not state or task["status"]["state"] == state]
+        tasks = [task for task in tasks if not task_state or task["status"]["state"] == task_state]
         tasks.sort(key=lambda task: str(task["status"]["timestamp"]), reverse=True)
-        total = len(tasks) if page.next_cursor is None and not params.get("pageToken") else await self._count(chosen)
+        # If this is the only page, it gives the exact total. Otherwise count the runs that match the store's filter.
+        total = (
+            len(tasks) if page.next_cursor is None and not params.get("pageToken") else await self._count(run_filter)
+        )
         return {"tasks": tasks, "nextPageToken": page.next_cursor or "", "pageSize": size, "totalSize": total}
 
-    async def _count(self, chosen: Filter) -> int:
+    async def _count(self, run_filter: Filter) -> int:
+        """Count the runs that match a filter, reading at most `_COUNTED` pages."""
         count, cursor = 0, None
         for _ in range(_COUNTED):
-            page = await self.gateway.engine.list_runs(chosen, limits.PAGE_SIZE, cursor)
+            page = await self.gateway.engine.list_runs(run_filter, limits.PAGE_SIZE, cursor)
             count, cursor = count + len(page.items), page.next_cursor
             if cursor is None:
                 break
@@ -306,4 +354,5 @@ class _Methods:
 
 
 def _digest(person: str, message: dict[str, Any]) -> str:
+    """Return a hash of a message and its sender, which is the same when the message is sent again."""
     return hashlib.sha256(canonical([person, message])).hexdigest()

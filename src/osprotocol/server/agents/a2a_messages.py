@@ -1,4 +1,9 @@
-"""Messages of other agents: what they give to a workflow, and what they answer."""
+"""Reads the messages that other agents send over A2A, as a workflow's input or as an answer to a request.
+
+A message has a list of *parts*, each either ``{"text": ...}`` or ``{"data": JSON}``; files are not supported. (These
+are A2A's parts, not the parts that a step streams.) Many agents send only text, so answers such as "yes" or "42" are
+converted to what the request expects. `a2a.py` calls `check_message` first, and then `value_in` or `answer`.
+"""
 
 from __future__ import annotations
 
@@ -22,18 +27,18 @@ class UnsupportedPartError(Exception):
 
 
 def check_message(message: Any) -> dict[str, Any]:
-    """A message, with everything that it has to have.
+    """Validate the ``message`` parameter of a call, and return it unchanged.
 
     Raises:
-        InvalidValueError: something is missing, or of another type.
-        UnsupportedPartError: it has a file.
+        InvalidValueError: a required field is missing or empty, or a field has the wrong type.
+        UnsupportedPartError: a part is neither text nor JSON data, for example a file.
     """
     if not isinstance(message, dict):
         raise InvalidValueError("params", (("$.message", "must be a message"),))
     problems = [
         (f"$.message.{name}", "must be a text")
-        for name, is_needed in (("messageId", True), ("role", True), ("taskId", False), ("contextId", False))
-        if not isinstance(message.get(name), str if is_needed else str | None) or (is_needed and not message[name])
+        for name, is_required in (("messageId", True), ("role", True), ("taskId", False), ("contextId", False))
+        if not isinstance(message.get(name), str if is_required else str | None) or (is_required and not message[name])
     ]
     parts = message.get("parts")
     if not isinstance(parts, list) or not parts or not all(isinstance(part, dict) for part in parts):
@@ -41,13 +46,14 @@ def check_message(message: Any) -> dict[str, Any]:
     if problems:
         raise InvalidValueError("params", tuple(problems))
     for part in message["parts"]:
+        # A part without a media type is accepted, since the default is a supported type.
         if not {"text", "data"} & part.keys() or part.get("mediaType", MODES[0]) not in MODES:
             raise UnsupportedPartError(f"a part must be text or JSON data, not {part.get('mediaType') or 'a file'}")
     return message
 
 
 def value_in(parts: Sequence[Mapping[str, Any]]) -> Any:
-    """What a message says: its data if it has some, else its text."""
+    """Return the value of a message: its only data part, a list of its data parts, or else its text parts joined."""
     data = [part["data"] for part in parts if "data" in part]
     if data:
         return data[0] if len(data) == 1 else data
@@ -57,48 +63,69 @@ def value_in(parts: Sequence[Mapping[str, Any]]) -> Any:
 async def answer(
     gateway: Gateway, run_id: str, requests: Sequence[Request], parts: Sequence[Mapping[str, Any]]
 ) -> None:
-    """Give a message to the question that it answers.
+    """Answer one of a run's open `requests` with the parts of a message.
 
-    With several open questions, a data part names one: ``{"request": ID, "value": …}``. For an approval, it may
-    have the ``seen`` of what the person was shown, and beside the ``decision`` a changed payload as ``value``.
+    If a single request is open, the message may be just the answer: "approve", or the value for an input. If several
+    are open, a data part has to name the request:
+
+    - ``{"request": ID, "value": ...}`` answers an input.
+    - ``{"request": ID, "decision": "approve"}`` votes. It may also have a ``reason``, a changed payload as ``value``,
+      and ``seen``, which identifies the version of the request that the person was shown.
+
+    An *interrupt* is an input request from LangGraph that also accepts a vote, meaning true or false.
 
     Raises:
-        InvalidValueError: it names none of several.
-        OSProtocolError: the answer does not count, and why.
+        InvalidValueError: the message does not identify exactly one open request.
+        OSProtocolError: the answer is rejected.
     """
     value = value_in(parts)
-    named = value if isinstance(value, dict) and "request" in value else {}
-    found = [one for one in requests if one.id == named.get("request", one.id)]
-    if len(found) != 1:
-        names = ", ".join(one.id for one in requests)
-        problem = f"name one of the open requests in a data part, as 'request': {names}"
+    envelope = value if isinstance(value, dict) and "request" in value else {}
+    # If the message names no request, every open request matches.
+    matches = [candidate for candidate in requests if candidate.id == envelope.get("request", candidate.id)]
+    if len(matches) != 1:
+        request_ids = ", ".join(candidate.id for candidate in requests)
+        problem = f"name one of the open requests in a data part, as 'request': {request_ids}"
         raise InvalidValueError(f"message to task {run_id}", (("$.message.parts", problem),))
-    request = found[0]
-    if not (request.kind == "approval" and "decision" in named):
-        value = named.get("value", value)
-    # Without "request", a "decision" may be the data that the graph expects.
-    decides_interrupt = is_interrupt(request) and "decision" in named and "value" not in named
+    request = matches[0]
+    # Unwrap "value", unless it stands beside an approval's "decision". There it is the changed payload, and `_vote`
+    # needs the whole envelope.
+    if not (request.kind == "approval" and "decision" in envelope):
+        value = envelope.get("value", value)
+    # A "decision" is a vote on an interrupt only beside "request". Otherwise it may be the data that the graph expects.
+    decides_interrupt = is_interrupt(request) and "decision" in envelope and "value" not in envelope
     if request.kind == "approval" or decides_interrupt:
-        await _vote(gateway, request, value, named)
+        await _vote(gateway, request, value, envelope)
     else:
         await gateway.respond(request, _typed(value, request.schema_ or {}))
 
 
-async def _vote(gateway: Gateway, request: Request, value: Any, named: Mapping[str, Any]) -> None:
-    given = value if isinstance(value, dict) else {"decision": value}
-    decision, reason = str(given.get("decision", "")).strip().lower().rstrip(".!"), given.get("reason")
+async def _vote(gateway: Gateway, request: Request, value: Any, envelope: Mapping[str, Any]) -> None:
+    """Approve or reject a request.
+
+    Args:
+        gateway: records the vote.
+        request: an approval or an interrupt.
+        value: a word such as "Yes!", or an object with ``decision`` and optionally ``reason``, ``seen`` and ``value``.
+        envelope: the data part that names the request; empty if there is none. Its ``seen`` takes precedence.
+    """
+    fields = value if isinstance(value, dict) else {"decision": value}
+    decision, reason = str(fields.get("decision", "")).strip().lower().rstrip(".!"), fields.get("reason")
     if decision not in (*_YES, *_NO):
         raise InvalidAnswerError(request.run_id, request.id, (("$", "must be approve or reject"),))
-    reason, seen = (None if text is None else str(text) for text in (reason, named.get("seen", given.get("seen"))))
-    await gateway.vote(request, decision in _YES, reason, seen, given.get("value"))
+    reason, seen = (None if text is None else str(text) for text in (reason, envelope.get("seen", fields.get("seen"))))
+    await gateway.vote(request, decision in _YES, reason, seen, fields.get("value"))
 
 
 def _typed(value: Any, schema: Mapping[str, Any]) -> Any:
-    """A text as the JSON that it is, where no text is asked for."""
+    """Parse a text answer as JSON, unless the request's schema asks for a string.
+
+    For an integer schema, "42" becomes 42. A text that is not JSON is returned unchanged, and is validated as a string.
+    """
     if not isinstance(value, str) or schema.get("type") == "string":
         return value
     try:
         parsed = from_json(value)
     except ValueError:
         return value
+    # For an optional string, "null" becomes None, but "42" stays a string.
     return value if is_text(schema) and not isinstance(parsed, str | None) else parsed

@@ -1,6 +1,10 @@
-"""Responses to other agents that take time: the stream of a task, and JSON that comes late.
+"""The A2A responses that take time: a slow JSON result (`KeptAlive`) and a task's event stream (`TaskStream`).
 
-Neither is silent for long, since clients give up then: a2a-sdk after five seconds.
+Clients give up on a silent connection (a2a-sdk after five seconds), so both responses send filler while they wait.
+`a2a.py` returns them from its routes, and Starlette then calls them as ASGI applications.
+
+In A2A, a run is a *task* and its outputs are *artifacts*. A `Part` is a piece of output that a step streams; the
+``"parts"`` in the JSON are A2A's own pieces of a message or an artifact.
 """
 
 from __future__ import annotations
@@ -31,58 +35,69 @@ from osprotocol.server.streaming.subscription import Subscription
 
 _SILENCE_S = 2.0
 _LAST_PARTS_S = 2.0
-"""How long a stream that ends waits for parts, which may be read later than the status that follows them."""
+"""How long an ending stream waits for the last parts, which may be read later than the status that follows them."""
 _PARTS_BEHIND = 100
+"""The maximum number of parts that are read but not yet sent. Reading pauses when the queue is full."""
 _UNBUFFERED = {"X-Accel-Buffering": "no"}
+"""The header that stops a proxy such as nginx from buffering the response."""
 
 
 def silence_s(pace: Pace) -> float:
-    """How long a response may send nothing."""
+    """Return the longest time for which a response may send nothing. `pace` has the timing of the server's streams."""
     return min(pace.heartbeat_s, _SILENCE_S)
 
 
 class KeptAlive(Response):
-    """JSON that may take a while. Until it is there, line breaks are sent, which JSON allows before a value."""
+    """A JSON response that sends line breaks until its body is ready. JSON allows whitespace before a value.
 
-    def __init__(self, make: Callable[[], Coroutine[Any, Any, bytes]], pace: Pace) -> None:
+    Args:
+        make_body: computes the body. It is called when the response is sent.
+        pace: the timing of the server's streams.
+    """
+
+    def __init__(self, make_body: Callable[[], Coroutine[Any, Any, bytes]], pace: Pace) -> None:
         super().__init__()
-        self._make = make
+        self._make = make_body
         self._silence_s = silence_s(pace)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Make it and send it."""
-        making = start_task(self._make())
+        """Compute the body, and send it as a plain response if it is ready soon, and otherwise as a stream."""
+        body_task = start_task(self._make())
         try:
-            await asyncio.wait((making,), timeout=self._silence_s)
-            if making.done():
-                response = Response(making.result(), media_type=JSON)
+            await asyncio.wait((body_task,), timeout=self._silence_s)
+            if body_task.done():
+                response = Response(body_task.result(), media_type=JSON)
             else:
-                response = StreamingResponse(self._chunks(making), headers=_UNBUFFERED, media_type=JSON)
+                response = StreamingResponse(self._chunks(body_task), headers=_UNBUFFERED, media_type=JSON)
             await response(scope, receive, send)
         finally:
-            await cancel_all(making)
+            await cancel_all(body_task)
 
-    async def _chunks(self, making: asyncio.Task[bytes]) -> AsyncIterator[bytes]:
-        while not making.done():
+    async def _chunks(self, body_task: asyncio.Task[bytes]) -> AsyncIterator[bytes]:
+        while not body_task.done():
             yield b"\n"
-            await asyncio.wait((making,), timeout=self._silence_s)
-        yield making.result()
+            await asyncio.wait((body_task,), timeout=self._silence_s)
+        yield body_task.result()
 
 
 class LiveArtifacts:
-    """What steps send, as chunks of one artifact for each step. A further attempt of a step replaces its artifact."""
+    """Converts the parts that steps stream into chunks of artifacts, with one artifact for each step.
+
+    A step's next try replaces the artifact, because its first chunk has ``append`` set to false.
+    """
 
     def __init__(self, run_id: str) -> None:
         self._run_id = run_id
         self._open: set[str] = set()
+        """The positions (`Part.key`) of the steps whose artifact has begun and not yet ended."""
 
     @property
     def has_open(self) -> bool:
-        """Whether an artifact lacks its last chunk."""
+        """Whether some artifact still lacks its last chunk."""
         return bool(self._open)
 
     def chunk_of(self, part: Part) -> dict[str, Any]:
-        """The fields of the update that tells a part."""
+        """Return the fields of the ``artifactUpdate`` for a part, and record whether its artifact stays open."""
         is_begun = part.key in self._open
         if part.ended:
             self._open.discard(part.key)
@@ -91,20 +106,27 @@ class LiveArtifacts:
         artifact = {
             "artifactId": f"{self._run_id}-live-{part.key}",
             "name": part.step,
-            "parts": [part_of("" if part.ended else part.data)],  # an artifact needs at least one
+            # The end of a try has no data, but A2A requires at least one part in an artifact.
+            "parts": [part_of("" if part.ended else part.data)],
             "metadata": {"live": True, "attempt": part.attempt, **({"missed": part.missed} if part.missed else {})},
         }
         return {"artifact": artifact, "append": is_begun, "lastChunk": part.ended}
 
 
 class TaskStream(StreamingResponse):
-    """The updates of one task until it has ended. It takes a place among the live streams.
+    """Streams a task's updates as server-sent events. It counts toward the server's limit on open streams.
+
+    Two background tasks read the run's events and parts, and wake `_frames`, which reads the run again and sends what
+    has changed. The stream ends when the run ends, the client disconnects, the subscription is finished, or the
+    caller's rights change.
 
     Args:
-        request, here, gateway: who asks.
-        subscription: tells when something happened to the run.
-        call_id: of the JSON-RPC request.
-        to_question: whether it ends when the task asks something, too.
+        request: the HTTP request, whose credentials are checked again while the stream is open.
+        state: the server's state, scoped to the caller.
+        gateway: reads the run with the caller's permissions.
+        subscription: signals each change of the run. The stream unsubscribes it at the end.
+        call_id: the id of the JSON-RPC request, which every event repeats.
+        ends_on_input_required: whether the stream also ends when the task needs input.
     """
 
     def __init__(
@@ -115,7 +137,7 @@ class TaskStream(StreamingResponse):
         subscription: Subscription,
         call_id: Any,
         *,
-        to_question: bool,
+        ends_on_input_required: bool,
     ) -> None:
         self._request = request
         self._state = state
@@ -123,17 +145,18 @@ class TaskStream(StreamingResponse):
         self._subscription = subscription
         self._run_id = subscription.run_id or ""
         self._call_id = call_id
-        self._to_question = to_question
+        self._to_question = ends_on_input_required
         self._news = asyncio.Event()
+        """Set when there may be something new to send."""
         self._parts = asyncio.Queue[Part | None](_PARTS_BEHIND)
-        """Ends with None."""
+        """The parts that are read but not yet sent. None marks the end."""
         self._has_more_parts = True
         self._live = LiveArtifacts(self._run_id)
         super().__init__(self._frames(), headers=_UNBUFFERED, media_type=MEDIA_TYPE)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Send until one of both sides is done."""
-        readers = [start_task(one) for one in (self._read_parts(), self._read_events())]
+        """Send the stream while the background readers run, then release the subscription."""
+        readers = [start_task(coroutine) for coroutine in (self._read_parts(), self._read_events())]
         try:
             await super().__call__(scope, receive, send)
         finally:
@@ -141,49 +164,58 @@ class TaskStream(StreamingResponse):
             await cancel_all(*readers)
 
     async def _read_events(self) -> None:
+        """Wake `_frames` whenever the run has new events. Their content is not needed, as `_frames` reads the run."""
         self._subscription.go_live()
         while not self._subscription.finished.is_set():
             await self._subscription.next(self._state.hub.pace.heartbeat_s)
             self._news.set()
 
     async def _read_parts(self) -> None:
+        """Queue the parts that the run's steps stream, and then None. A failure ends the stream."""
         try:
             async for part in self._gateway.engine.parts(self._run_id):
                 await self._parts.put(part)
                 self._news.set()
         except RunNotFoundError:
-            self._subscription.finish()  # it was deleted
+            self._subscription.finish()  # The run was deleted.
         except Exception as error:  # noqa: BLE001 - nobody awaits this task
             self._state.hub.errors.report("cannot stream what steps send", error)
-            self._subscription.finish()  # the client subscribes again
+            self._subscription.finish()  # The client can subscribe again.
         await self._parts.put(None)
 
     async def _frames(self) -> AsyncIterator[bytes]:
-        """Server-sent events, each a JSON-RPC response, and heartbeats whenever there was none for a while."""
+        """Yield the server-sent events, each a JSON-RPC response, with heartbeats in between.
+
+        The first event is the whole task. After that, each round sends the new parts, then the result if the run has
+        completed, and then the status if it has changed.
+        """
         pace = self._state.hub.pace
-        before: Any = None
+        sent_summary: Any = None
         sent_at = monotonic_s()
         while not self._subscription.finished.is_set():
+            # Clear the flag before reading, so that a change during this round causes another round.
             self._news.clear()
             update = await self._gateway.engine.get(self._run_id)
             status = await status_of(self._gateway, update)
-            told = status["state"], status.get("message", {}).get("parts")
-            named = {"taskId": self._run_id, "contextId": context_of(update)}
+            # The summary leaves out the timestamp and the message id, which change even if there is nothing new to
+            # report.
+            summary = status["state"], status.get("message", {}).get("parts")
+            ids = {"taskId": self._run_id, "contextId": context_of(update)}
             is_last = update.status.is_final or (self._to_question and status["state"] == "TASK_STATE_INPUT_REQUIRED")
-            if before is None:
+            if sent_summary is None:
                 yield self._frame({"task": await task_of(self._gateway, update)})
                 if is_last:
                     return
-                before = told
+                sent_summary = summary
             async for part in self._sent_parts(is_last=is_last, is_final=update.status.is_final):
-                yield self._frame({"artifactUpdate": {**named, **self._live.chunk_of(part)}})
+                yield self._frame({"artifactUpdate": {**ids, **self._live.chunk_of(part)}})
                 sent_at = monotonic_s()
-            if told != before:
+            if summary != sent_summary:
                 if update.status is RunStatus.COMPLETED:
-                    made = await artifact_of(self._gateway, update)
-                    yield self._frame({"artifactUpdate": {**named, "artifact": made, "lastChunk": True}})
-                yield self._frame({"statusUpdate": {**named, "status": status}})
-                before, sent_at = told, monotonic_s()
+                    artifact = await artifact_of(self._gateway, update)
+                    yield self._frame({"artifactUpdate": {**ids, "artifact": artifact, "lastChunk": True}})
+                yield self._frame({"statusUpdate": {**ids, "status": status}})
+                sent_summary, sent_at = summary, monotonic_s()
             if is_last:
                 return
             if monotonic_s() - sent_at >= silence_s(pace):
@@ -192,24 +224,30 @@ class TaskStream(StreamingResponse):
             with suppress(TimeoutError):
                 async with asyncio.timeout(sent_at + silence_s(pace) - monotonic_s()):
                     await self._news.wait()
+            # Stop if the caller's credentials were revoked or their rights have changed.
             if await authenticator_of(self._request).current_principal(self._request) != self._state.principal:
                 return
 
     async def _sent_parts(self, *, is_last: bool, is_final: bool) -> AsyncIterator[Part]:
-        """The parts that were read so far; at the end of the stream, also those that are still to come."""
+        """Yield the queued parts. In the stream's last round, also wait up to `_LAST_PARTS_S` for the remaining parts.
+
+        If the run has ended (`is_final`), the wait lasts until the parts end. If the run only needs input, more parts
+        may follow later, so the wait lasts only until the open artifacts are complete.
+        """
         for _ in range(self._parts.qsize()):
             if (part := await self._next_part()) is not None:
                 yield part
-        until = monotonic_s() + _LAST_PARTS_S
-        while is_last and self._has_more_parts and (is_final or self._live.has_open) and monotonic_s() < until:
+        deadline = monotonic_s() + _LAST_PARTS_S
+        while is_last and self._has_more_parts and (is_final or self._live.has_open) and monotonic_s() < deadline:
             try:
-                part = await asyncio.wait_for(self._next_part(), until - monotonic_s())
+                part = await asyncio.wait_for(self._next_part(), deadline - monotonic_s())
             except TimeoutError:
                 return
             if part is not None:
                 yield part
 
     async def _next_part(self) -> Part | None:
+        """Wait for the next queued part. None means that no more parts will come."""
         part = await self._parts.get()
         self._has_more_parts = part is not None
         return part

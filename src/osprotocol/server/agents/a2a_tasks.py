@@ -1,4 +1,9 @@
-"""Runs as tasks of the Agent2Agent protocol, version 1.0: what goes out."""
+"""Renders workflows and runs as the JSON objects of the Agent2Agent protocol (A2A), version 1.0.
+
+A workflow is a *skill* on the *agent card*, the document from which other agents learn what a server offers. A run is a
+*task*, its result is an *artifact*, and its conversation is a *context*. Messages and artifacts consist of *parts*,
+each either ``{"text": ...}`` or ``{"data": JSON}``. `a2a.py` and `a2a_responses.py` send these objects.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +18,9 @@ from osprotocol.server.agents.gateway import Gateway
 from osprotocol.server.agents.run_status import failure_of, message_of, result_of, state_of
 
 CONTEXT, MESSAGE = "a2a-context", "a2a-message"
-"""Labels of a run: the conversation that it belongs to, and the message that started it."""
+"""The names of the run labels that hold the ids of its conversation and of the message that started it."""
 MODES = ("text/plain", "application/json")
+"""The media types that the server accepts and sends."""
 STATES = {
     RunStatus.PENDING: "TASK_STATE_SUBMITTED",
     RunStatus.IN_PROGRESS: "TASK_STATE_WORKING",
@@ -22,11 +28,13 @@ STATES = {
     RunStatus.FAILED: "TASK_STATE_FAILED",
     RunStatus.CANCELLED: "TASK_STATE_CANCELED",
 }
+"""The task state for each run status. ``AWAITING`` is missing, because `status_of` decides it by the open requests."""
 _FACTS = ("waitingOn", "spending", "timeoutAt")
+"""The fields of `state_of` that are copied to the data part of a status message."""
 
 
 def card_of(infos: Iterable[WorkflowInfo], name: str, url: str) -> dict[str, Any]:
-    """The agent card: what other agents can have done here, and where."""
+    """Return the card of the agent at `url`, with one skill for each workflow."""
     skills = [
         {
             "id": info.name,
@@ -51,7 +59,7 @@ def card_of(infos: Iterable[WorkflowInfo], name: str, url: str) -> dict[str, Any
 
 
 async def task_of(gateway: Gateway, update: Update, *, with_artifacts: bool = True) -> dict[str, Any]:
-    """A run as a task."""
+    """Return a run as a task. A completed run has its result as an artifact, unless `with_artifacts` is false."""
     task: dict[str, Any] = {
         "id": update.run_id,
         "contextId": context_of(update),
@@ -63,37 +71,47 @@ async def task_of(gateway: Gateway, update: Update, *, with_artifacts: bool = Tr
 
 
 def context_of(update: Update) -> str:
-    """The conversation that a run belongs to; a run that no agent started has its own."""
+    """Return the id of a run's conversation. For a run that no agent started, this is the run's own id."""
     return update.read().labels.get(CONTEXT, update.run_id)
 
 
 async def status_of(gateway: Gateway, update: Update) -> dict[str, Any]:
-    """Where a run stands, with the questions that it asks."""
-    shown = {"timestamp": update.read().to_wire()["updatedAt"]}
+    """Return a task's ``status`` object: its state, its timestamp, and a message if there is something to report.
+
+    For a failed or cancelled run, the message gives the reason. For an unfinished run, it describes the progress and
+    the waits as text, and has the open requests and waits as data too.
+    """
+    timestamp_field = {"timestamp": update.read().to_wire()["updatedAt"]}
     if update.status is RunStatus.COMPLETED:
-        return {**shown, "state": STATES[update.status]}
+        return {**timestamp_field, "state": STATES[update.status]}
     if update.status.is_final:
-        said = _said(update, [{"text": failure_of(update.read())}])
-        return {**shown, "state": STATES[update.status], "message": said}
-    told = await state_of(gateway, update)
-    # What an agent can answer comes first; attention is for operators.
-    asked = sorted(told.get("requests", ()), key=lambda one: one["kind"] == "attention")
-    needs_input = update.status is RunStatus.AWAITING and any(one["kind"] != "attention" for one in asked)
-    state = "TASK_STATE_INPUT_REQUIRED" if needs_input else STATES.get(update.status, "TASK_STATE_WORKING")
-    text = message_of(told)
+        message = _said(update, [{"text": failure_of(update.read())}])
+        return {**timestamp_field, "state": STATES[update.status], "message": message}
+    run_state = await state_of(gateway, update)
+    # Attention requests are for operators, so they come last and do not count as a need for input.
+    requests = sorted(run_state.get("requests", ()), key=lambda request: request["kind"] == "attention")
+    needs_input = update.status is RunStatus.AWAITING and any(request["kind"] != "attention" for request in requests)
+    task_state = "TASK_STATE_INPUT_REQUIRED" if needs_input else STATES.get(update.status, "TASK_STATE_WORKING")
+    text = message_of(run_state)
     parts: list[dict[str, Any]] = [{"text": text}] if text else []
-    if asked or "waitingOn" in told:
-        parts.append({"data": {"requests": asked, **{name: told[name] for name in _FACTS if name in told}}})
-    return {**shown, "state": state, **({"message": _said(update, parts)} if parts else {})}
+    if requests or "waitingOn" in run_state:
+        parts.append(
+            {"data": {"requests": requests, **{name: run_state[name] for name in _FACTS if name in run_state}}}
+        )
+    return {**timestamp_field, "state": task_state, **({"message": _said(update, parts)} if parts else {})}
 
 
 def _said(update: Update, parts: list[dict[str, Any]]) -> dict[str, Any]:
-    named = {"messageId": f"{update.run_id}-{update.event}", "taskId": update.run_id, "contextId": context_of(update)}
-    return {**named, "role": "ROLE_AGENT", "parts": parts}
+    """Return a message from this server about a task. Its id changes with each event of the run."""
+    ids = {"messageId": f"{update.run_id}-{update.event}", "taskId": update.run_id, "contextId": context_of(update)}
+    return {**ids, "role": "ROLE_AGENT", "parts": parts}
 
 
 async def artifact_of(gateway: Gateway, update: Update) -> dict[str, Any]:
-    """The result of a run. One that is made of parts goes out as it is, so that workflows can give files."""
+    """Return a completed run's result as an artifact.
+
+    A result of the form ``{"parts": [...]}`` supplies the artifact's parts itself, so that a workflow can return files.
+    """
     value = await result_of(gateway, update)
     if isinstance(value, dict) and set(value) == {"parts"} and isinstance(value["parts"], list):
         parts = value["parts"]
@@ -103,5 +121,5 @@ async def artifact_of(gateway: Gateway, update: Update) -> dict[str, Any]:
 
 
 def part_of(value: Any) -> dict[str, Any]:
-    """A JSON value as a part of an artifact."""
+    """Return a string as a text part, and any other JSON value as a data part."""
     return {"text": value} if isinstance(value, str) else {"data": value}
