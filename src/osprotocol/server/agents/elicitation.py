@@ -1,4 +1,9 @@
-"""Requests as elicitations: the forms and links with which MCP clients ask the person in front of them. Pure."""
+"""Renders a run's requests as MCP elicitations, and reads back what was entered. These functions do no I/O.
+
+An *elicitation* is MCP's way to have a client ask its user something. It is either a form, which the client shows
+itself, or a URL, which it opens in a browser. A form can have only one level of simple fields, so other requests are
+sent as a link to their page in the console. `mcp.py` chooses between the two and sends them.
+"""
 
 from __future__ import annotations
 
@@ -12,14 +17,16 @@ from osprotocol.protocol.request import Request
 from osprotocol.server.agents.run_status import text_of
 
 _SHOWN_CHARACTERS = 2_000
-"""Of what a decision is about. More is read in the console, where nothing is cut off."""
+"""The longest message of a form. A longer request gets no form, and is read in full in the console."""
 _KEPT: dict[str, tuple[str, ...]] = {
     "string": ("enum", "minLength", "maxLength"),
     "integer": ("minimum", "maximum"),
     "number": ("minimum", "maximum"),
     "boolean": (),
 }
+"""The field types that a form supports, each with the JSON Schema keywords that are passed on for it."""
 _FORMATS = ("date", "date-time", "email", "uri")
+"""The string formats that a form supports."""
 _APPROVAL = {
     "type": "object",
     "properties": {
@@ -29,43 +36,51 @@ _APPROVAL = {
     "required": ["decision"],
 }
 _ALONE = "value"
-"""The field of an answer that is not an object."""
+"""The name of a form's only field when the answer is not an object."""
 
 
 def key_of(request: Request) -> str:
-    """The name of a question for a client. It changes with the question, so an answer is to what was read."""
+    """Return the key under which a client gets a request's elicitation and returns the response.
+
+    The key includes `request.seen`, the request's version, so a response to an older version matches nothing.
+    """
     return f"{request.id}/{request.seen}"
 
 
 def asked_with(request: Request, page: str | None) -> str:
-    """The question with everything that it is about, and the `page` in the console for what a form cannot do."""
-    parts = [f"{request.workflow}: {request.prompt}"]
+    """Return the message of a form: the request's prompt, and everything that a person needs to decide.
+
+    `page` is the request's URL in the console, or None without a console. The message refers to it for what a form
+    cannot do: opening files, and changing the payload.
+    """
+    paragraphs = [f"{request.workflow}: {request.prompt}"]
     if request.payload is not None:
-        parts.append(_lines(request.payload))
+        paragraphs.append(_lines(request.payload))
     if request.original is not None:
-        parts.append(f"Before approvers changed it:\n{_lines(request.original)}")
+        paragraphs.append(f"Before approvers changed it:\n{_lines(request.original)}")
     if request.started_by:
-        parts.append(starters_text(request.started_by, "Started by ") + ".")
+        paragraphs.append(starters_text(request.started_by, "Started by ") + ".")
     if request.message:
-        parts.append(note_of(request))
+        paragraphs.append(note_of(request))
     if request.expires_at is not None:
-        then = " Then it counts as approved." if request.auto_approve_on_timeout else ""
-        parts.append(f"Expires at {request.to_wire()['expiresAt']}.{then}")
+        consequence = " Then it counts as approved." if request.auto_approve_on_timeout else ""
+        paragraphs.append(f"Expires at {request.to_wire()['expiresAt']}.{consequence}")
     if page is not None and attachments_in(request.payload):
-        parts.append(f"To open the files: {page}")
+        paragraphs.append(f"To open the files: {page}")
     if page is not None and request.kind == "approval" and request.schema_ is not None:
-        parts.append(f"To approve it with changes: {page}")
-    return "\n\n".join(parts)
+        paragraphs.append(f"To approve it with changes: {page}")
+    return "\n\n".join(paragraphs)
 
 
 def _lines(payload: Any) -> str:
-    shown = with_documents_described(payload)
-    parts = shown.items() if isinstance(shown, dict) else [("", shown)]
-    return "\n".join(f"{name}: {text_of(value)}" if name else text_of(value) for name, value in parts)
+    """Render a payload as text, with one ``name: value`` line for each field of an object."""
+    described = with_documents_described(payload)
+    fields = described.items() if isinstance(described, dict) else [("", described)]
+    return "\n".join(f"{name}: {text_of(value)}" if name else text_of(value) for name, value in fields)
 
 
 def form_of(request: Request, page: str | None = None) -> dict[str, Any] | None:
-    """Parameters of an elicitation with a form; None if a form cannot ask it or cannot show all of it."""
+    """Return the parameters of a form elicitation; None if the schema is too complex or the message too long."""
     message = asked_with(request, page)
     schema = _APPROVAL if request.kind == "approval" else _flat(request.schema_ or {})
     if schema is None or len(message) > _SHOWN_CHARACTERS:
@@ -74,51 +89,64 @@ def form_of(request: Request, page: str | None = None) -> dict[str, Any] | None:
 
 
 def link_to(request: Request, page: str) -> dict[str, Any]:
-    """Parameters of an elicitation that opens the console."""
+    """Return the parameters of a URL elicitation that opens `page`, the request's page in the console."""
     return {"mode": "url", "message": f"{request.workflow} asks: {request.prompt[:_SHOWN_CHARACTERS]}", "url": page}
 
 
 def value_of(request: Request, content: Mapping[str, Any]) -> Any:
-    """The answer to an input from what was entered in its form."""
+    """Return the answer to an input request from the `content` of its form, undoing the wrapping of `_flat`."""
     schema = request.schema_ or {}
     return dict(content) if plain_schema(schema).get("type") == "object" else content.get(_ALONE)
 
 
 def _flat(schema: Mapping[str, Any]) -> dict[str, Any] | None:
-    """The schema of a form: one level of texts, numbers, choices and ticks. None if it takes more."""
+    """Convert an answer's JSON Schema to a form's schema; None if a form cannot express it.
+
+    A schema that is not an object is wrapped in an object with the single field `_ALONE`. `plain_schema` follows
+    references, and drops the null alternative of optional types.
+    """
     root = plain_schema(schema)
     if root.get("type") != "object":
         root = {"properties": {_ALONE: {"title": "Answer", **root}}, "required": [_ALONE]}
     fields: dict[str, Any] = {}
-    for name, kind in root.get("properties", {}).items():
-        field = _field(kind, schema)
+    for name, field_schema in root.get("properties", {}).items():
+        field = _field(field_schema, schema)
         if field is None:
             return None
         fields[name] = field
     if not fields:
-        return None  # any object
+        return None  # The schema allows any object, so there are no fields to show.
     return {"type": "object", "properties": fields, "required": list(root.get("required", ()))}
 
 
-def _field(kind: Any, root: Mapping[str, Any]) -> dict[str, Any] | None:
-    kind = plain_schema(kind, root)
-    told = {name: kind[name] for name in ("title", "description") if name in kind}
-    if kind.get("type") == "array":
-        items = plain_schema(kind.get("items", {}), root)
-        chosen = {name: kind[name] for name in ("minItems", "maxItems") if name in kind}
+def _field(schema: Any, root: Mapping[str, Any]) -> dict[str, Any] | None:
+    """Convert the schema of one field to a form field; None if it is not a scalar or a multiple choice of strings.
+
+    `root` is the whole schema, against which references are resolved.
+    """
+    schema = plain_schema(schema, root)
+    labels = {name: schema[name] for name in ("title", "description") if name in schema}
+    if schema.get("type") == "array":
+        items = plain_schema(schema.get("items", {}), root)
+        count_limits = {name: schema[name] for name in ("minItems", "maxItems") if name in schema}
         choices = {"type": "string", "enum": items.get("enum")}
-        return {**told, **chosen, "type": "array", "items": choices} if _are_texts(items.get("enum")) else None
-    if is_text(kind) and (texts := [kind["const"]] if "const" in kind else kind.get("enum")):
-        kind = {**kind, "type": "string", "enum": [one for one in texts if one is not None]}
-    if kind.get("type") not in _KEPT or ("enum" in kind and not _are_texts(kind["enum"])):
+        return {**labels, **count_limits, "type": "array", "items": choices} if _are_texts(items.get("enum")) else None
+    # Turn a string constant into a single choice, and drop None from the choices of an optional string.
+    if is_text(schema) and (allowed := [schema["const"]] if "const" in schema else schema.get("enum")):
+        schema = {**schema, "type": "string", "enum": [choice for choice in allowed if choice is not None]}
+    if schema.get("type") not in _KEPT or ("enum" in schema and not _are_texts(schema["enum"])):
         return None
-    made = {**told, "type": kind["type"], **{name: kind[name] for name in _KEPT[kind["type"]] if name in kind}}
-    if kind.get("format") in _FORMATS:
-        made["format"] = kind["format"]
-    if kind.get("default") is not None:
-        made["default"] = kind["default"]
-    return made
+    field = {
+        **labels,
+        "type": schema["type"],
+        **{name: schema[name] for name in _KEPT[schema["type"]] if name in schema},
+    }
+    if schema.get("format") in _FORMATS:
+        field["format"] = schema["format"]
+    if schema.get("default") is not None:
+        field["default"] = schema["default"]
+    return field
 
 
 def _are_texts(choices: Any) -> bool:
-    return isinstance(choices, list) and all(isinstance(one, str) for one in choices)
+    return isinstance(choices, list) and all(isinstance(choice, str) for choice in choices)

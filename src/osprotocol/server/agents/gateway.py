@@ -1,4 +1,12 @@
-"""`Gateway`: the operations on runs that an agent performs for a person. `ServerGateway` is the one in a server."""
+"""The operations on runs that an outside agent performs on behalf of a person, over MCP or A2A.
+
+The code for both protocols uses a gateway, so it does not need to know where it runs. `Gateway` serves ``osp mcp``,
+which acts as the person who started the process. `ServerGateway` serves one HTTP request, and adds the server's
+permission checks and audit log.
+
+A *channel* is the way by which a vote arrives, here ``"mcp"`` or ``"a2a"``. An agent could vote without asking its
+user, so an approval accepts these channels only if it lists them.
+"""
 
 from __future__ import annotations
 
@@ -32,6 +40,7 @@ _ANSWER_HINT_BY_CHANNEL: dict[Channel, str] = {
     "a2a": "send a message with this taskId",
 }
 _INTERRUPT_HINT = f"; the value true approves and false rejects, and {TEXT_IS_TRUE}"
+"""The addition to the hint for an interrupt: an input request from LangGraph that also accepts a vote."""
 
 
 class Gateway:
@@ -59,11 +68,11 @@ class Gateway:
         return self.engine.person
 
     def may(self, permission: Permission) -> bool:
-        """Return whether this person has a permission."""
+        """Return whether the person has a permission. Outside a server, there are no roles to check."""
         return True
 
     async def can_answer(self, request: Request) -> bool:
-        """Return whether this person's answer would count if it came through a channel for people."""
+        """Return whether the person is eligible to answer a request. `accepts_answer` checks the channel."""
         return await is_for(self.engine, request, self.person)
 
     def page_url(self, request: Request) -> str | None:
@@ -77,11 +86,14 @@ class Gateway:
         return f"{self._address}/api/v1/requests/{quote(request.id, safe='')}/files/{sha256}"
 
     def accepts_answer(self, request: Request) -> bool:
-        """Return whether an answer through this channel counts. An agent may give it, so approvals must allow it."""
+        """Return whether a request accepts answers through this channel.
+
+        Inputs always do, approvals only if they list the channel, and other kinds of requests never.
+        """
         return request.kind == "input" or (request.kind == "approval" and self.channel in request.channels)
 
     async def answer_instructions(self, request: Request) -> str:
-        """Return a text that says who answers a request, and how."""
+        """Return a hint for the agent: how to answer a request itself, or else where a person can answer."""
         if self.accepts_answer(request) and await self.can_answer(request):
             return _ANSWER_HINT_BY_CHANNEL[self.channel] + (_INTERRUPT_HINT if is_interrupt(request) else "")
         page = self.page_url(request)
@@ -93,26 +105,33 @@ class Gateway:
     # ----------------------------------------------------------------- changes
 
     async def start(self, name: str, given: Any, options: RunOptions | None = None) -> Update:
-        """Start a run with JSON as its input.
+        """Start a run of the workflow `name` with parsed JSON as its input, and return the run's state.
 
         Raises:
-            UnknownWorkflowError: there is no such workflow, or none for this person.
+            UnknownWorkflowError: the workflow does not exist or is hidden from the person.
             InvalidValueError: the input is not valid.
         """
         catalog = self.engine._catalog()
         catalog.require(name)
+        # If the workflow's code is not loaded in this process, use a stand-in that is built from its description.
         workflow = known_workflows().get(name) or served_workflow(catalog.describe(name))
         return await self._start(workflow, workflow.parameters.dump_given(given), options)
 
     async def _start(self, workflow: Workflow[..., Any], data: bytes, options: RunOptions | None) -> Update:
+        """Start a run with encoded input. `ServerGateway` overrides this to check the permission."""
         return await self.engine.start(workflow, data, options)
 
     async def vote(
         self, request: Request, approved: bool, reason: str | None, seen: str | None = None, value: Any = None
     ) -> None:
-        """Approve or reject the version of a request that the person has `seen`. Default: the original version.
+        """Approve or reject a request as the person.
 
-        A `value` is approved instead of the payload.
+        Args:
+            request: an approval or an interrupt.
+            approved: True to approve, and False to reject.
+            reason: recorded with the vote.
+            seen: the `Request.seen` of the version that the person was shown. None means the original version.
+            value: a changed payload to approve instead; None for no change. A rejection ignores it.
 
         Raises:
             ChannelNotAllowedError: the request allows no votes through this channel.
@@ -123,7 +142,7 @@ class Gateway:
         await responder.vote(approved, reason, request.id, self.person, seen, self.channel, value if approved else None)
 
     async def respond(self, request: Request, value: Any) -> None:
-        """Answer an input or attention request, in the version that was read."""
+        """Answer an input or attention request. The answer is rejected if the request has changed since it was read."""
         execution = await self._client.get(request.run_id)
         await execution.respond(value, request_id=request.id, seen=request.seen)
 
@@ -157,10 +176,12 @@ class ServerGateway(Gateway):
 
     async def can_answer(self, request: Request) -> bool:
         """Return whether this person can answer, by the same rules as in the console."""
+        # The text says why the person may not answer, and is empty if they may.
         return not await denial_text(self._state, request)
 
     async def _start(self, workflow: Workflow[..., Any], data: bytes, options: RunOptions | None) -> Update:
         self._principal.check(Permission.START)
+        # `acting_as` attributes the writes in its block to the caller, for the audit log.
         with acting_as(self._principal):
             return await self.engine.start(workflow, data, options)
 
@@ -188,7 +209,7 @@ class ServerGateway(Gateway):
 
 
 async def find(engine: Engine, run_id: str) -> Update:
-    """Return a run's current state. Agents must give the full id, not a prefix.
+    """Return the state of the run with exactly this id. Unlike `Engine.get`, this does not accept a prefix.
 
     Raises:
         RunNotFoundError: no run has this id.
@@ -200,7 +221,7 @@ async def find(engine: Engine, run_id: str) -> Update:
 
 
 class _Wakeup:
-    """Sets an event when a run changes, for as long as this object is referenced."""
+    """A listener that sets an event when a run changes. The engine calls it only while the object is referenced."""
 
     def __init__(self) -> None:
         self.event = asyncio.Event()
@@ -210,13 +231,14 @@ class _Wakeup:
 
 
 async def wait_until(engine: Engine, run_id: str, condition: Callable[[Update], bool], timeout_s: float) -> Update:
-    """Wait until a run meets a condition or the timeout passes, and return its state."""
+    """Wait until a run meets a condition, and return its state. On timeout, return the last state without raising."""
     wakeup = _Wakeup()
     update = await engine.get(run_id, wakeup.on_update)
     with suppress(TimeoutError):
         async with asyncio.timeout(timeout_s):
             while not condition(update):
-                with suppress(TimeoutError):  # viewers get no updates, so poll
+                # Poll as well, because `ScopedEngine` registers no listener for a user who has only the viewer role.
+                with suppress(TimeoutError):
                     async with asyncio.timeout(_POLL_INTERVAL_S):
                         await wakeup.event.wait()
                 wakeup.event.clear()

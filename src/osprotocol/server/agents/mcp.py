@@ -1,7 +1,16 @@
-"""The MCP server: each workflow is a tool, and its run a task for clients that know tasks.
+"""The Model Context Protocol (MCP) server, which offers each workflow as a tool that starts a run.
 
-A client gets the most that it declares with a request: a task; else the questions of the run, to put to the person in
-front of it; else a text that says where people answer.
+A run can outlast a tool call, and can stop to ask people. What a call returns for an unfinished run depends on the
+capabilities that the client declares:
+
+- A client with *elicitation* gets the run's requests as forms or links to show to its user (see `elicitation.py`).
+- If there is nothing to ask, a client with the *tasks* extension gets a task to poll. The task's id is the run's id.
+- Any other client gets the run's state, which says what the run waits for and where people can answer.
+
+A *modern* client (protocol 2026-07-28) gets elicitations as the result of its call, and repeats the call with the
+responses. An older client is asked by a request from the server while its call stays open (`_ask_back`).
+
+`mcp_mount.py` serves this over HTTP, and ``osp mcp`` over standard input and output. `tools.py` defines the tools.
 """
 
 from __future__ import annotations
@@ -40,33 +49,44 @@ from osprotocol.server.agents.run_status import message_of, state_of, text_of
 from osprotocol.server.agents.tools import MOMENT_S, PATIENCE_S, RUN_TOOLS, is_at_rest, tools_of, workflow_of_tool
 
 TASKS = "io.modelcontextprotocol/tasks"
+"""The id of MCP's tasks extension."""
 STATE_S = 86_400.0
-"""How long a person may take to answer a question that a client was given."""
+"""How long a ``requestState`` stays valid, which limits the time that a modern client has to return responses."""
 _POLL_MS = 1_000
+"""The interval at which clients are advised to poll a task."""
 _INSTRUCTIONS = (
     "Each workflow is a tool that starts a run. A run can wait for people. If a call returns before its run has ended, "
     "it says what the run waits for. Tell the user, then use get_run."
 )
 
 Context = ServerRequestContext[Any, Any]
+"""The SDK's context of one MCP request. Its ``request`` is the HTTP request, or None over standard input."""
 GatewayOf = Callable[[Context], Gateway]
 Asks = dict[str, dict[str, Any]]
+"""The ``elicitation/create`` messages for a client, by the key that `key_of` gives each request."""
 
 
 class TaskParams(types.RequestParams):
-    """Names a task: a run."""
+    """The parameters of a method that names a task. The task's id is the run's id."""
 
     task_id: str
 
 
 class TaskUpdateParams(TaskParams):
-    """Answers to what a task asks."""
+    """The parameters of ``tasks/update``, with the responses to a task's elicitations by key."""
 
     input_responses: dict[str, Any]
 
 
 class Declared(NamedTuple):
-    """What a client can do, as it says with each request, or once on older connections."""
+    """The capabilities of a client. A modern client declares them with each request, and an older one once.
+
+    Attributes:
+        tasks: whether it supports the tasks extension.
+        form: whether it can show a form elicitation.
+        url: whether it can open a URL elicitation.
+        is_modern: whether it speaks protocol 2026-07-28 or later.
+    """
 
     tasks: bool
     form: bool
@@ -75,29 +95,34 @@ class Declared(NamedTuple):
 
 
 def declared(ctx: Context) -> Declared:
-    """What the client of a request can do."""
+    """Return the capabilities of the client that sent a request."""
     capabilities = ctx.session.client_capabilities
     is_modern = ctx.protocol_version in MODERN_PROTOCOL_VERSIONS
-    asks = capabilities.elicitation if capabilities is not None else None
-    channel = back_channel_of(ctx.request)
-    if channel is not None and not is_modern:
-        form, url = "form" in channel.modes, "url" in channel.modes
-    elif asks is None or not (is_modern or ctx.session.can_send_request):
+    elicitation = capabilities.elicitation if capabilities is not None else None
+    back_channel = back_channel_of(ctx.request)
+    if back_channel is not None and not is_modern:
+        # An older client over HTTP. The server keeps no sessions, so the modes come from the session id; see
+        # `mcp_back_channel.py`.
+        form, url = "form" in back_channel.modes, "url" in back_channel.modes
+    elif elicitation is None or not (is_modern or ctx.session.can_send_request):
+        # The client offers no elicitation, or it is an older client to which the server cannot send requests.
         form = url = False
     else:
-        url = asks.url is not None
-        form = asks.form is not None or not url
+        url = elicitation.url is not None
+        # A client that offers elicitation without naming a mode supports forms.
+        form = elicitation.form is not None or not url
     extensions = (capabilities.extensions if capabilities is not None else None) or {}
     return Declared(is_modern and TASKS in extensions, form, url, is_modern)
 
 
 def mcp_server(gateway_of: GatewayOf, keys: Sequence[str] | None = None, patience_s: float = PATIENCE_S) -> Server[Any]:
-    """An MCP server for runs.
+    """Return an MCP server that offers the workflows and their runs. The caller supplies the transport.
 
     Args:
-        gateway_of: the runs for whoever sends a request.
-        keys: seal what clients bring back. Servers of the same runs share them; by default they end with the process.
-        patience_s: how long a call waits for its run, for clients without tasks.
+        gateway_of: returns the gateway that acts for the sender of a request.
+        keys: encrypt the ``requestState`` that clients send back. All servers of one database must share them. None
+            means a temporary key that lasts as long as the process.
+        patience_s: how long a tool call waits for its run if the client does not support tasks.
     """
     handlers = _Handlers(gateway_of, patience_s)
     server: Server[Any] = Server("osprotocol", version=__version__, instructions=_INSTRUCTIONS)
@@ -116,12 +141,17 @@ def mcp_server(gateway_of: GatewayOf, keys: Sequence[str] | None = None, patienc
         if keys is None
         else RequestStateSecurity(keys=keys, ttl=STATE_S, bind_principal=person_of)
     )
+    # This middleware of the SDK encrypts each outgoing `requestState` and verifies each incoming one, so handlers see
+    # only values that they produced.
     server.middleware.append(RequestStateBoundary(security, default_audience="osprotocol"))
     return server
 
 
 def content(data: dict[str, Any], text: str | None = None, *, is_error: bool = False) -> dict[str, Any]:
-    """The result of a tool as data and as text, by default its JSON, without what has the shape of a secret."""
+    """Return a tool's result as both structured data and text, with tokens such as API keys redacted.
+
+    The text defaults to the JSON of `data`.
+    """
     return {
         "resultType": "complete",
         "content": [{"type": "text", "text": redact_text(encode(data) if text is None else text)}],
@@ -131,14 +161,17 @@ def content(data: dict[str, Any], text: str | None = None, *, is_error: bool = F
 
 
 async def _outcome(gateway: Gateway, update: Update) -> dict[str, Any]:
-    """The result of a workflow's tool for a final run. Its text is the run's result or error alone."""
+    """Return the tool result for a run that has ended. The text is only the run's result or error."""
     state = await state_of(gateway, update)
     is_error = "error" in state
     return content(state, text_of(state["error" if is_error else "result"]), is_error=is_error)
 
 
 def _for_tasks(handle: Callable[[Context, Any], Awaitable[dict[str, Any]]]) -> Callable[..., Any]:
-    """A method of the extension: for clients that declare it, and only if the headers name the same task."""
+    """Wrap a handler of the tasks extension with its checks, and translate its errors into MCP errors.
+
+    The client must have declared the extension. Over HTTP, the ``Mcp-Name`` header must match the task id in the body.
+    """
 
     async def handle_task(ctx: Context, params: TaskParams) -> dict[str, Any]:
         if not declared(ctx).tasks:
@@ -156,14 +189,18 @@ def _for_tasks(handle: Callable[[Context, Any], Awaitable[dict[str, Any]]]) -> C
 
 
 def _called_tool(ctx: Context) -> str | None:
-    """The tool that an HTTP request calls. The SDK lists the tools before each call, to find the schema of that one."""
+    """Return the name of the tool that an HTTP request calls; None for any other request.
+
+    The SDK lists the tools before each call to find that tool's schema. Knowing the name saves describing every
+    workflow.
+    """
     if ctx.request is None or ctx.request.headers.get(MCP_METHOD_HEADER) != "tools/call":
         return None
     return decode_header_value(ctx.request.headers.get(MCP_NAME_HEADER))
 
 
 class _Handlers:
-    """The methods of the server."""
+    """The handlers of the MCP methods, which `mcp_server` registers with the SDK."""
 
     def __init__(self, gateway_of: GatewayOf, patience_s: float) -> None:
         self._gateway_of = gateway_of
@@ -174,61 +211,92 @@ class _Handlers:
         return {"resultType": "complete", "tools": tools, "ttlMs": 0, "cacheScope": "private"}
 
     async def call_tool(self, ctx: Context, params: types.CallToolRequestParams) -> dict[str, Any]:
-        gateway, given = self._gateway_of(ctx), params.arguments or {}
+        """Handle ``tools/call``: run a built-in tool, start a workflow, or continue an earlier call with responses.
+
+        An osprotocol error is returned as a tool result with ``isError``, so that the model can read it.
+        """
+        gateway, arguments = self._gateway_of(ctx), params.arguments or {}
         try:
             tool = RUN_TOOLS.get(params.name)
             if tool is not None:
-                return content(await tool.call(gateway, given))
-            run_id = params.request_state  # sealed: ours, for this person and these arguments
+                return content(await tool.call(gateway, arguments))
+            # A repeated call carries the run id that `_follow` returned as `requestState`. The SDK has verified that it
+            # was issued for this person and these arguments.
+            run_id = params.request_state
             if run_id is None:
                 workflow = workflow_of_tool(gateway, params.name)
                 if workflow is None:
                     raise MCPError(code=types.INVALID_PARAMS, message=f"unknown tool: {params.name[:80]}")
-                run_id = (await gateway.start(workflow, given)).run_id
-            responses = {key: one.model_dump(by_alias=True) for key, one in (params.input_responses or {}).items()}
+                run_id = (await gateway.start(workflow, arguments)).run_id
+            responses = {
+                key: response.model_dump(by_alias=True) for key, response in (params.input_responses or {}).items()
+            }
             return await self._follow(ctx, gateway, run_id, responses)
         except OSProtocolError as error:
             return content({"error": str(error)}, str(error), is_error=True)
 
     async def _follow(self, ctx: Context, gateway: Gateway, run_id: str, responses: dict[str, Any]) -> dict[str, Any]:
-        """Wait for a run and put its questions to the client, each once; else say where the run stands."""
-        can, heard = declared(ctx), set[str]()
+        """Apply a client's responses, wait for the run, and return the result of the tool call.
+
+        - If the run has ended, return its result or error.
+        - If it has new requests, return them to a modern client as ``input_required``. Ask an older client directly,
+          and repeat with its responses.
+        - Otherwise return a task, or the run's state if the client does not support tasks.
+
+        A request that has a response is not asked again, even if it is still open because the user dismissed it.
+        """
+        capabilities, responded_keys = declared(ctx), set[str]()
         while True:
-            heard |= responses.keys()
-            opened = await take_answers(gateway, can, run_id, responses)
+            responded_keys |= responses.keys()
+            opened_ids = await take_answers(gateway, capabilities, run_id, responses)
 
-            def is_enough(update: Update, opened: set[str] = opened) -> bool:
-                asked = {one.request_id for one in update.read().waiting_on}
-                return is_at_rest(update) and (update.status.is_final or not opened & asked)
+            # Keep waiting while the run awaits a request that the user has just opened in the console, since the answer
+            # may come soon.
+            def should_stop_waiting(update: Update, opened_ids: set[str] = opened_ids) -> bool:
+                awaited_ids = {wait.request_id for wait in update.read().waiting_on}
+                return is_at_rest(update) and (update.status.is_final or not opened_ids & awaited_ids)
 
-            update = await wait_until(gateway.engine, run_id, is_enough, MOMENT_S if can.tasks else self._patience_s)
+            update = await wait_until(
+                gateway.engine, run_id, should_stop_waiting, MOMENT_S if capabilities.tasks else self._patience_s
+            )
             if update.status.is_final:
                 return await _outcome(gateway, update)
-            asks = {key: ask for key, ask in (await asks_of(gateway, can, update)).items() if key not in heard}
-            if not asks:
+            elicitations = {
+                key: elicitation
+                for key, elicitation in (await asks_of(gateway, capabilities, update)).items()
+                if key not in responded_keys
+            }
+            if not elicitations:
                 break
-            if can.is_modern:
-                return {"resultType": "input_required", "inputRequests": asks, "requestState": run_id}
-            responses = {key: await _ask_back(ctx, gateway, run_id, key, ask["params"]) for key, ask in asks.items()}
-        if can.tasks:
+            if capabilities.is_modern:
+                return {"resultType": "input_required", "inputRequests": elicitations, "requestState": run_id}
+            responses = {
+                key: await _ask_back(ctx, gateway, run_id, key, elicitation["params"])
+                for key, elicitation in elicitations.items()
+            }
+        if capabilities.tasks:
             return {"resultType": "task", **_task(update), "status": "working"}
         advice = "tell the user what the run waits for; it continues by itself, and get_run shows its result"
         return content({**await state_of(gateway, update), "next": advice})
 
     async def get_task(self, ctx: Context, params: TaskParams) -> dict[str, Any]:
+        """Handle ``tasks/get``. A failed run is a ``completed`` task whose result has ``isError``."""
         gateway = self._gateway_of(ctx)
         update = await find(gateway.engine, params.task_id)
         if update.status is RunStatus.CANCELLED:
             return {**_task(update), "status": "cancelled"}
         if update.status.is_final:
             return {**_task(update), "status": "completed", "result": await _outcome(gateway, update)}
-        asks = await asks_of(gateway, declared(ctx), update)
-        told: dict[str, Any] = {"status": "input_required", "inputRequests": asks} if asks else {"status": "working"}
+        elicitations = await asks_of(gateway, declared(ctx), update)
+        status_fields: dict[str, Any] = (
+            {"status": "input_required", "inputRequests": elicitations} if elicitations else {"status": "working"}
+        )
         message = message_of(await state_of(gateway, update))
-        return {**_task(update), **told, **({"statusMessage": redact_text(message)} if message else {})}
+        return {**_task(update), **status_fields, **({"statusMessage": redact_text(message)} if message else {})}
 
     async def update_task(self, ctx: Context, params: TaskUpdateParams) -> dict[str, Any]:
         gateway = self._gateway_of(ctx)
+        # This raises unless the id is the full id of a run that the person may see.
         await find(gateway.engine, params.task_id)
         await take_answers(gateway, declared(ctx), params.task_id, params.input_responses)
         return {}
@@ -236,76 +304,99 @@ class _Handlers:
     async def cancel_task(self, ctx: Context, params: TaskParams) -> dict[str, Any]:
         gateway = self._gateway_of(ctx)
         await find(gateway.engine, params.task_id)
-        with suppress(InvalidTransitionError, CancelVetoedError):  # it has ended, is about to, or goes on
+        # These errors mean that the run has ended, is about to end, or has vetoed the cancel and continues.
+        with suppress(InvalidTransitionError, CancelVetoedError):
             await gateway.cancel(params.task_id, None)
         return {}
 
 
 def _task(update: Update) -> dict[str, Any]:
+    """Return the fields that every task object has. The caller adds the status."""
     run = update.read().to_wire()
-    shown = {"taskId": run["id"], "createdAt": run["createdAt"], "lastUpdatedAt": run["updatedAt"]}
-    return {**shown, "ttlMs": None, "pollIntervalMs": _POLL_MS}
+    fields = {"taskId": run["id"], "createdAt": run["createdAt"], "lastUpdatedAt": run["updatedAt"]}
+    return {**fields, "ttlMs": None, "pollIntervalMs": _POLL_MS}
 
 
 # --------------------------------------------------------------------------------------------------------- questions
 
 
-async def asks_of(gateway: Gateway, can: Declared, update: Update) -> Asks:
-    """What a client can put to its person now, of all that a run asks."""
-    found = {key_of(one): await _ask_of(gateway, can, one) for one in await open_requests(gateway.engine, update)}
-    return {key: {"method": "elicitation/create", "params": ask} for key, ask in found.items() if ask is not None}
+async def asks_of(gateway: Gateway, capabilities: Declared, update: Update) -> Asks:
+    """Return the elicitations for those of a run's open requests that this client and person can answer."""
+    params_by_key = {
+        key_of(request): await _ask_of(gateway, capabilities, request)
+        for request in await open_requests(gateway.engine, update)
+    }
+    return {
+        key: {"method": "elicitation/create", "params": params}
+        for key, params in params_by_key.items()
+        if params is not None
+    }
 
 
-async def _ask_of(gateway: Gateway, can: Declared, request: Request) -> dict[str, Any] | None:
-    """A form, if its answer counts; else a link to the console. None if this person or client cannot help."""
+async def _ask_of(gateway: Gateway, capabilities: Declared, request: Request) -> dict[str, Any] | None:
+    """Return the parameters of a request's elicitation: a form if possible, and otherwise a link to the console.
+
+    A form requires that the request accepts answers through MCP. Returns None if the person may not answer, or if
+    neither a form nor a link is possible.
+    """
     if request.kind not in ("approval", "input") or not await gateway.can_answer(request):
         return None
     page = gateway.page_url(request)
-    form = form_of(request, page) if can.form and gateway.accepts_answer(request) else None
-    return form or (link_to(request, page) if can.url and page is not None else None)
+    form = form_of(request, page) if capabilities.form and gateway.accepts_answer(request) else None
+    return form or (link_to(request, page) if capabilities.url and page is not None else None)
 
 
-async def take_answers(gateway: Gateway, can: Declared, run_id: str, responses: Mapping[str, Any]) -> set[str]:
-    """Give to a run what a person entered. Gives the requests that the person opened in the console instead.
+async def take_answers(gateway: Gateway, capabilities: Declared, run_id: str, responses: Mapping[str, Any]) -> set[str]:
+    """Apply a client's responses to a run's requests. Return the ids of the requests opened in the console instead.
 
-    An answer to what is not asked any more, or was changed meanwhile, is passed over.
+    `responses` is keyed by `key_of`. A response to a request that has closed or changed since is ignored. Otherwise its
+    ``action`` decides:
+
+    - ``accept`` votes or answers with the form's content. For a link, it only means that the user opened the page.
+    - ``decline`` on a form rejects an approval, and leaves an input open.
+    - ``cancel`` means that the user dismissed the elicitation, and changes nothing.
 
     Raises:
-        OSProtocolError: an answer does not count, and why.
+        OSProtocolError: an answer is rejected.
     """
-    opened = set[str]()
+    opened_ids = set[str]()
     if not responses:
-        return opened
+        return opened_ids
     for request in await open_requests(gateway.engine, await gateway.engine.get(run_id)):
-        response, ask = responses.get(key_of(request)), await _ask_of(gateway, can, request)
-        if not isinstance(response, dict) or ask is None:
+        response, elicitation = responses.get(key_of(request)), await _ask_of(gateway, capabilities, request)
+        if not isinstance(response, dict) or elicitation is None:
             continue
-        sent = response.get("content")
-        entered = sent if isinstance(sent, dict) else {}
+        raw_content = response.get("content")
+        entered = raw_content if isinstance(raw_content, dict) else {}
         is_accepted = response.get("action") == "accept"
-        if ask["mode"] == "url":
-            opened |= {request.id} if is_accepted else set()
+        if elicitation["mode"] == "url":
+            opened_ids |= {request.id} if is_accepted else set()
             continue
-        with suppress(RequestClosedError, StaleRequestError):  # somebody was quicker
+        # Someone else may have just answered or changed the request.
+        with suppress(RequestClosedError, StaleRequestError):
             if request.kind == "approval" and response.get("action") != "cancel":
                 reason = str(entered.get("reason") or "") or None
                 await gateway.vote(request, _is_approved(request, is_accepted, entered), reason, request.seen)
             elif request.kind == "input" and is_accepted:
                 await gateway.respond(request, value_of(request, entered))
-    return opened
+    return opened_ids
 
 
 async def take_late_answer(gateway: Gateway, modes: Collection[str], run_id: str, key: str, response: Any) -> None:
-    """Give to a run what a client of 2025 answers to a call that does not wait in this process."""
-    can = Declared(tasks=False, form="form" in modes, url="url" in modes, is_modern=False)
-    await take_answers(gateway, can, run_id, {key: response})
+    """Apply an older client's response for which no call is waiting in this process.
+
+    The call may have timed out, or may be on another server; see `mcp_back_channel.py`. `modes` are the client's
+    elicitation modes, and `key` is the request's `key_of`.
+    """
+    capabilities = Declared(tasks=False, form="form" in modes, url="url" in modes, is_modern=False)
+    await take_answers(gateway, capabilities, run_id, {key: response})
 
 
 def _is_approved(request: Request, is_accepted: bool, entered: Mapping[str, Any]) -> bool:
-    """Whether a person said yes. Who declines the form says no; sending it without a decision is neither.
+    """Return whether a response to an approval form approves. Declining the form counts as a rejection.
 
     Raises:
-        InvalidAnswerError: there is none.
+        InvalidAnswerError: the form was submitted without a valid decision.
     """
     decision = entered.get("decision") if is_accepted else "reject"
     if decision not in ("approve", "reject"):
@@ -313,24 +404,31 @@ def _is_approved(request: Request, is_accepted: bool, entered: Mapping[str, Any]
     return bool(decision == "approve")
 
 
-async def _ask_back(ctx: Context, gateway: Gateway, run_id: str, key: str, ask: Mapping[str, Any]) -> Any:
-    """Ask over a connection of the time before clients brought answers back themselves."""
-    channel = back_channel_of(ctx.request)
-    if channel is not None:
+async def _ask_back(ctx: Context, gateway: Gateway, run_id: str, key: str, elicitation: Mapping[str, Any]) -> Any:
+    """Send an elicitation to an older client while its call is open, and return the response.
 
-        async def is_asked() -> bool:
+    Over HTTP this uses the call's back channel, and otherwise the SDK's session. If the client replies with an error,
+    the result is that of a dismissed form.
+    """
+    back_channel = back_channel_of(ctx.request)
+    if back_channel is not None:
+
+        async def is_still_open() -> bool:
             return key in await asks_of(gateway, declared(ctx), await gateway.engine.get(run_id))
 
-        return await channel.ask(run_id, key, ask, is_asked)
-    session, related = ctx.session, ctx.request_id
+        return await back_channel.ask(run_id, key, elicitation, is_still_open)
+    session, related_request_id = ctx.session, ctx.request_id
     try:
-        if ask["mode"] == "url":
-            result = await session.elicit_url(ask["message"], ask["url"], key, related)
+        if elicitation["mode"] == "url":
+            result = await session.elicit_url(elicitation["message"], elicitation["url"], key, related_request_id)
         else:
-            result = await session.elicit_form(ask["message"], ask["requestedSchema"], related)
+            result = await session.elicit_form(
+                elicitation["message"], elicitation["requestedSchema"], related_request_id
+            )
     except MCPError:
         return {"action": "cancel"}
     return result.model_dump(by_alias=True)
 
 
+# Old releases only: keep the former names in this module importable.
 _compat.forward_moved_names(__name__)

@@ -1,8 +1,15 @@
-"""Questions to MCP clients of 2025 over HTTP: asked on the stream of a call, and answered with a request of its own.
+"""Lets the server ask questions of older MCP clients (the protocols of 2025) over HTTP, without keeping sessions.
 
-The SDK does that only in sessions, which live in one process: a restart ends them, and a second server does not know
-them. Here the session id says what its client can show, and the id of a question says what it is about. So any server
-can take any request.
+A question is an MCP *elicitation*: a form or a link that the client shows to its user. An older client expects it as an
+event in the response to its open tool call, and posts the answer in a separate HTTP request. The SDK supports this only
+with sessions, which live in one process: a restart ends them, and a second server does not know them.
+
+This module puts that state into ids instead, so any server can handle any request:
+
+- The session id, such as ``form.url.RANDOM``, lists the *modes* of elicitation that the client supports.
+- A question's id, ``RANDOM KEY RUN_ID``, names the run, and the request by its `elicitation.key_of`.
+
+`mcp_mount.py` wraps the MCP server in `BackChannels`, and `mcp.py` calls `BackChannel.ask`.
 """
 
 from __future__ import annotations
@@ -31,23 +38,26 @@ from osprotocol.server.streaming.subscription import Subscription
 
 _SESSION = "mcp-session-id"
 _IN_SCOPE = "osprotocol.back_channel"
+"""The key under which a call's `BackChannel` is stored in the ASGI scope."""
 _MODES = ("form", "url")
 _ANSWER_S = 600.0
-"""How long a call waits for an answer. A later one still counts."""
+"""How long a call waits for an answer. A later answer is still applied to the run."""
 _DISMISSED = {"action": "cancel"}
+"""The response of a user who closed the form without answering. It also stands for a missing answer."""
 _STREAM_HEADERS = [(b"content-type", MEDIA_TYPE.encode()), (b"x-accel-buffering", b"no")]
 
 Answers = dict[tuple[str, str], asyncio.Future[Any]]
-"""What calls in this process wait for, by the person and the id of the question."""
+"""The answers that calls in this process are waiting for, by the person's name and the question's id."""
 TakeAnswer = Callable[[ScopedState, Collection[str], str, str, Any], Awaitable[None]]
+"""Applies an answer to a run. The arguments are the state, the modes, the run id, the key and the response."""
 
 
 class BackChannels:
-    """Stands before the MCP server, and gives a `BackChannel` to the calls of clients that offer elicitation.
+    """ASGI middleware around the MCP server that gives a `BackChannel` to each call of a client with elicitation.
 
     Args:
-        app: the MCP server, which answers with JSON.
-        take_late_answer: gets an answer that no call waits for here, after the client's modes, the run and the key.
+        app: the MCP server, which must respond with plain JSON.
+        take_late_answer: called with an answer for which no call is waiting in this process.
     """
 
     def __init__(self, app: ASGIApp, take_late_answer: TakeAnswer) -> None:
@@ -56,40 +66,54 @@ class BackChannels:
         self._answers: Answers = {}
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Take an answer, or pass the request on."""
+        """Handle one HTTP request, depending on the JSON-RPC message in its body.
+
+        - ``initialize`` is passed on, and its response gets a session id with the client's modes.
+        - ``tools/call`` is passed on with a `BackChannel`, if the client has modes and accepts an event stream.
+        - An answer to a question (an id without a method) is handled here, and never reaches the MCP server.
+        - Anything else is passed on.
+        """
         request = Request(scope, receive)
         body = as_utf8(await request.body())
+        # Reading the body has consumed it, so it is replayed to the MCP server.
         unread: list[Message] = [{"type": "http.request", "body": body}]
 
-        async def receive_again() -> Message:
+        async def replay_body() -> Message:
             return unread.pop() if unread else await receive()
 
-        modes = [one for one in request.headers.get(_SESSION, "").split(".") if one in _MODES]
-        sent = _message_in(body) if modes or b"initialize" in body else {}
-        if sent.get("method") == "initialize":
-            send = _with_session(send, _modes_offered(sent))
-        elif modes and sent.get("method") == "tools/call" and MEDIA_TYPE in request.headers.get("accept", ""):
+        modes = [segment for segment in request.headers.get(_SESSION, "").split(".") if segment in _MODES]
+        # Parse the body only if one of the cases below can apply.
+        rpc_message = _message_in(body) if modes or b"initialize" in body else {}
+        if rpc_message.get("method") == "initialize":
+            send = _with_session(send, _modes_offered(rpc_message))
+        elif modes and rpc_message.get("method") == "tools/call" and MEDIA_TYPE in request.headers.get("accept", ""):
             channel = scope[_IN_SCOPE] = BackChannel(request, send, modes, self._answers)
             send = channel.send_result
-        elif modes and "method" not in sent and isinstance(sent.get("id"), str):
-            await self._take(ScopedState(request), modes, sent["id"], sent.get("result", _DISMISSED))
+        elif modes and "method" not in rpc_message and isinstance(rpc_message.get("id"), str):
+            # A JSON-RPC error has no result, and counts as a dismissed form.
+            await self._take(ScopedState(request), modes, rpc_message["id"], rpc_message.get("result", _DISMISSED))
             await Response(status_code=202)(scope, receive, send)
             return
-        await self._app(scope, receive_again, send)
+        await self._app(scope, replay_body, send)
 
-    async def _take(self, state: ScopedState, modes: Collection[str], question: str, response: Any) -> None:
-        waiting = self._answers.get((state.principal.name, question))
-        if waiting is not None and not waiting.done():
-            waiting.set_result(response)
-        elif len(named := question.split(" ", 2)) == 3:
-            await self._take_late_answer(state, modes, named[2], named[1], response)
+    async def _take(self, state: ScopedState, modes: Collection[str], question_id: str, response: Any) -> None:
+        """Hand an answer to the call that waits for it in this process, or else apply it to the run directly."""
+        future = self._answers.get((state.principal.name, question_id))
+        if future is not None and not future.done():
+            future.set_result(response)
+        elif len(id_fields := question_id.split(" ", 2)) == 3:
+            # The fields are a random value, the request's key and the run's id.
+            await self._take_late_answer(state, modes, id_fields[2], id_fields[1], response)
 
 
 class BackChannel:
-    """The response to one call. It becomes a stream with the first question, and stays JSON without one.
+    """The HTTP response to one tool call. It becomes an event stream with the first question, and otherwise is JSON.
+
+    The tool's handler calls `ask` for each question. The MCP server then sends the call's result through `send_result`,
+    which replaces its ASGI ``send``.
 
     Attributes:
-        modes: of elicitation, which the client offers.
+        modes: the modes of elicitation that the client supports.
     """
 
     def __init__(self, request: Request, send: Send, modes: Collection[str], answers: Answers) -> None:
@@ -99,21 +123,26 @@ class BackChannel:
         self._answers = answers
         self._is_streaming = False
         self._is_over = False
+        """Whether the client has disconnected or the subscription was finished, so that nothing more can be asked."""
         self._result = b""
+        """The body of the MCP server's response so far, collected to be sent as a single event."""
 
     async def ask(
-        self, run_id: str, key: str, params: Mapping[str, Any], is_asked: Callable[[], Awaitable[bool]]
+        self, run_id: str, key: str, params: Mapping[str, Any], is_still_open: Callable[[], Awaitable[bool]]
     ) -> Any:
-        """Ask the client's person. Gives the answer, or that of a dismissed form if none comes to this process.
+        """Send a question to the client, and return its response.
+
+        Returns `_DISMISSED` if no answer reaches this process: the wait times out, the request is answered elsewhere,
+        the client disconnects, or the limit on open streams is reached.
 
         Args:
-            run_id: the run of the call.
-            key: of the question.
-            params: of the elicitation.
-            is_asked: whether the run still asks this person that.
+            run_id: the run that asks.
+            key: identifies the request and its version.
+            params: the parameters of the elicitation.
+            is_still_open: returns whether the run still waits for this person to answer the request.
 
         Raises:
-            NotSignedInError: the person's rights have changed meanwhile.
+            NotSignedInError: the person's rights changed during the wait.
         """
         state = ScopedState(self._request)
         if self._is_over:
@@ -121,31 +150,38 @@ class BackChannel:
         try:
             subscription = await state.hub.subscribe(state.principal, run_id)
         except TooManyRequestsError:
-            return _DISMISSED  # the result of the call says how to answer
-        question = f"{Ids().secret()} {key} {run_id}"
-        answer = self._answers[state.principal.name, question] = asyncio.get_running_loop().create_future()
+            return _DISMISSED  # The call's result will say where to answer instead.
+        question_id = f"{Ids().secret()} {key} {run_id}"
+        answer = self._answers[state.principal.name, question_id] = asyncio.get_running_loop().create_future()
         watchers: list[asyncio.Task[None]] = []
         try:
-            named = {**params, "elicitationId": key} if params["mode"] == "url" else params
-            await self._send_event(id=question, method="elicitation/create", params=named)
-            watchers += map(start_task, (self._while_asked(state, subscription, is_asked), self._until_gone()))
+            wire_params = {**params, "elicitationId": key} if params["mode"] == "url" else params
+            await self._send_event(id=question_id, method="elicitation/create", params=wire_params)
+            watchers += map(start_task, (self._while_asked(state, subscription, is_still_open), self._until_gone()))
             await asyncio.wait((answer, *watchers), timeout=_ANSWER_S, return_when=asyncio.FIRST_COMPLETED)
             if answer.done():
                 return answer.result()
+            # Propagate an error of `_while_asked`, such as a change of rights.
             if watchers[0].done():
                 watchers[0].result()
-            await self._send_event(method="notifications/cancelled", params={"requestId": question})
+            # Withdraw the question, so that the client can close its form.
+            await self._send_event(method="notifications/cancelled", params={"requestId": question_id})
             return _DISMISSED
         finally:
-            del self._answers[state.principal.name, question]
+            del self._answers[state.principal.name, question_id]
             state.hub.unsubscribe(subscription)
             await cancel_all(*watchers)
 
     async def _while_asked(
-        self, state: ScopedState, subscription: Subscription, is_asked: Callable[[], Awaitable[bool]]
+        self, state: ScopedState, subscription: Subscription, is_still_open: Callable[[], Awaitable[bool]]
     ) -> None:
+        """Send heartbeats until the request no longer needs an answer or the subscription is finished.
+
+        Raises:
+            NotSignedInError: the person's rights have changed.
+        """
         subscription.go_live()
-        while await is_asked():
+        while await is_still_open():
             await subscription.next(state.hub.pace.heartbeat_s)
             if await authenticator_of(self._request).current_principal(self._request) != state.principal:
                 raise NotSignedInError("the token or its roles have changed during the call")
@@ -155,12 +191,16 @@ class BackChannel:
             await self._send_chunk(HEARTBEAT)
 
     async def _until_gone(self) -> None:
+        """Wait until the client disconnects."""
         while (await self._request.receive())["type"] != "http.disconnect":
             pass
         self._is_over = True
 
     async def send_result(self, message: Message) -> None:
-        """Send the response of the MCP server: as it is, or as the last event of the stream."""
+        """Forward an ASGI message of the MCP server's response: unchanged, or as the last event of the stream.
+
+        Once the stream has begun, its headers are already sent, so the response's own status and headers are dropped.
+        """
         if not self._is_streaming:
             await self._send(message)
         elif message["type"] == "http.response.body":
@@ -169,6 +209,7 @@ class BackChannel:
                 await self._send({"type": "http.response.body", "body": b"data: %b\n\n" % self._result})
 
     async def _send_event(self, **message: Any) -> None:
+        """Send a JSON-RPC message as a server-sent event, starting the stream if necessary."""
         if not self._is_streaming:
             self._is_streaming = True
             await self._send({"type": "http.response.start", "status": 200, "headers": list(_STREAM_HEADERS)})
@@ -179,30 +220,33 @@ class BackChannel:
 
 
 def back_channel_of(request: Request | None) -> BackChannel | None:
-    """That of a call over HTTP, if its client can be asked so."""
+    """Return a call's back channel; None if the call is not over HTTP, or its client cannot be asked this way."""
     return None if request is None else request.scope.get(_IN_SCOPE)
 
 
 def _message_in(body: bytes) -> dict[str, Any]:
-    """The JSON-RPC message of a request; empty if it has none, which the MCP server then says."""
+    """Parse a body as a JSON-RPC message. An invalid body returns an empty dict, and the MCP server reports it."""
     with suppress(UsageError):
-        if isinstance(sent := parse(body, "body", limit=BODY_BYTES), dict):
-            return sent
+        if isinstance(message := parse(body, "body", limit=BODY_BYTES), dict):
+            return message
     return {}
 
 
 def _modes_offered(initialize: Any) -> list[str]:
-    """The modes of elicitation that a client offers. One that names none has forms."""
-    found = initialize
+    """Return the elicitation modes in an ``initialize`` message. Elicitation without a named mode means forms."""
+    section = initialize
     for name in ("params", "capabilities", "elicitation"):
-        found = found.get(name)
-        if not isinstance(found, dict):
+        section = section.get(name)
+        if not isinstance(section, dict):
             return []
-    return [mode for mode in _MODES if found.get(mode) is not None] or ["form"]
+    return [mode for mode in _MODES if section.get(mode) is not None] or ["form"]
 
 
 def _with_session(send: Send, modes: Collection[str]) -> Send:
-    """Adds a session id that names the modes. It grants nothing: each request has its own credentials."""
+    """Wrap ``send`` so that a successful response gets a session id that lists the modes, if there are any.
+
+    The id grants no access, since each request carries its own credentials.
+    """
 
     async def send_with_session(message: Message) -> None:
         if modes and message["type"] == "http.response.start" and message["status"] == 200:

@@ -1,4 +1,12 @@
-"""`McpMount`: mounts the MCP server at ``/mcp``. Its SDK is imported in the background after startup."""
+"""Serves the MCP server of `mcp.py` over HTTP, at ``/mcp``.
+
+The MCP SDK is optional and takes most of a second to import, so this module imports the SDK and `mcp.py` only in a
+thread: shortly after startup, or for the first client. `app.py` creates one `McpMount`, calls `preload` at startup, and
+calls `close` at shutdown.
+
+A request passes through the route `answer_client` (authentication), then `BackChannels` (questions to older clients),
+and then the SDK's *session manager*, which is its ASGI handler.
+"""
 
 from __future__ import annotations
 
@@ -25,19 +33,20 @@ if TYPE_CHECKING:
 router = APIRouter(include_in_schema=False)
 
 _PRELOAD_AFTER_S = 0.25
-"""An import slows the server's startup even from a thread, so it waits this long."""
+"""The delay before the SDK is imported. Even in a thread, the import would slow down the server's startup."""
 
 
 class McpMount:
-    """Serves MCP clients statelessly, so that any server on the same runs can handle the next request.
+    """Serves MCP clients statelessly, so that any server on the same database can handle the next request.
 
     Args:
-        key: returns the key that seals the state that clients send back.
+        key: returns the server's secret key, which encrypts the state that clients send back with a repeated call.
     """
 
     def __init__(self, key: Callable[[], Awaitable[bytes]]) -> None:
         self._key = key
         self._manager: asyncio.Future[StreamableHTTPSessionManager] | None = None
+        """The session manager, once it is running. None until the first request."""
         self._serve_task: asyncio.Task[None] | None = None
         self._preload_task: asyncio.Task[None] | None = None
         self._back_channels = BackChannels(self._forward, _take_late_answer)
@@ -52,18 +61,25 @@ class McpMount:
         await self._back_channels(scope, receive, send)
 
     async def _forward(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Pass a request to the SDK's session manager, starting the manager first if necessary."""
+        # Start the manager on the first request, and try again if the last start failed.
         if self._manager is None or (self._manager.done() and self._manager.exception() is not None):
             self._manager = asyncio.get_running_loop().create_future()
             self._serve_task = start_task(self._serve(self._manager))
+        # All requests share the future, so shield it from the cancellation of this request.
         await (await asyncio.shield(self._manager)).handle_request(scope, receive, send)
 
     async def _serve(self, manager: asyncio.Future[StreamableHTTPSessionManager]) -> None:
-        """Run the session manager until cancelled; it must be entered and exited in the same task."""
+        """Run the session manager until cancelled, and resolve `manager` with it or with the error of its start.
+
+        This needs a task of its own, because the manager's context must be entered and exited in the same task.
+        """
         try:
             # In a thread, since importing takes most of a second.
             instance = await asyncio.to_thread(_new_session_manager, [(await self._key()).decode()])
             async with instance.run():
                 manager.set_result(instance)
+                # Nothing sets this event, so the wait lasts until `close` cancels the task.
                 await asyncio.Event().wait()
         except Exception as error:
             if manager.done():
@@ -88,25 +104,28 @@ def _load() -> Any:
 
 
 async def _take_late_answer(state: ScopedState, modes: Collection[str], run_id: str, key: str, response: Any) -> None:
+    """Call `take_late_answer` of `mcp.py`, which may not be imported yet."""
     mcp = await asyncio.to_thread(_load)
     await mcp.take_late_answer(ServerGateway(state, "mcp"), modes, run_id, key, response)
 
 
 def _new_session_manager(keys: list[str]) -> StreamableHTTPSessionManager:
+    """Import the SDK, and return a stateless session manager for a new MCP server. Call it in a thread."""
     mcp = _load()
-    manager: Any = import_module("mcp.server.streamable_http_manager").StreamableHTTPSessionManager
+    manager_class: Any = import_module("mcp.server.streamable_http_manager").StreamableHTTPSessionManager
 
     def gateway_of(ctx: Any) -> ServerGateway:
         return ServerGateway(ScopedState(ctx.request), "mcp")
 
-    instance: StreamableHTTPSessionManager = manager(
+    # `BackChannels` relies on plain JSON responses, which it turns into streams when necessary.
+    instance: StreamableHTTPSessionManager = manager_class(
         mcp.mcp_server(gateway_of, keys), json_response=True, stateless=True
     )
     return instance
 
 
 class _DelegatedResponse(Response):
-    """A response that delegates to another ASGI application."""
+    """A response that hands the request to an ASGI application, after FastAPI has checked the route's permission."""
 
     def __init__(self, app: McpMount) -> None:
         super().__init__()

@@ -1,4 +1,9 @@
-"""A run's status as agents get it: its result, its error, or what it waits for."""
+"""Describes a run to an outside agent: its result, its error, or what it waits for and how to answer.
+
+`state_of` builds the description as JSON, which MCP tools return as it is and `a2a_tasks.py` converts to a task's
+status. `message_of` renders it as text, for clients that read nothing else. Language models read these keys and texts,
+so they are part of the server's interface.
+"""
 
 from __future__ import annotations
 
@@ -32,8 +37,10 @@ STATE_SCHEMA = {
         "waitsFor": {"type": "array", "items": _TEXT, "description": "What else the run waits for."},
     },
 }
-"""Matches any result of `state_of`. A workflow's own schema would not: a result may be redacted, or of older code."""
+"""The output schema of the MCP tools, which matches any result of `state_of`. A workflow's own output schema would not
+do, because a result may be redacted or come from older code."""
 _RUN_FIELDS = {"cancelling", "spending", "start_at", "timeout_at"}
+"""The fields of `RunSnapshot` that `state_of` adds for an unfinished run, if they are set."""
 _LABEL_BY_DETAIL = {
     "payload": "About",
     "original": "Before approvers changed it",
@@ -42,15 +49,17 @@ _LABEL_BY_DETAIL = {
     "message": "Note",
     "expiresAt": "Expires at",
 }
+"""The fields of a request that `_details_of` renders, each with its label."""
 
 
 async def result_of(gateway: Gateway, update: Update) -> Any:
     """Return a completed run's result. A person who may not read all of a large result gets its preview."""
-    shown, large = preview(update.result)
+    # A large result is stored separately, and the update holds only a preview and the digest to read it by.
+    result_or_preview, large = preview(update.result)
     if large is not None:
         with suppress(NotPermittedError):
-            return decode(b"".join([part async for part in gateway.engine.read_value(update.run_id, large.digest)]))
-    return shown
+            return decode(b"".join([chunk async for chunk in gateway.engine.read_value(update.run_id, large.digest)]))
+    return result_or_preview
 
 
 def text_of(value: Any) -> str:
@@ -59,7 +68,7 @@ def text_of(value: Any) -> str:
 
 
 def failure_of(run: RunSnapshot) -> str | None:
-    """Return why a final run has no result; None if it has one."""
+    """Return why a run that has ended has no result; None if it has a result."""
     if run.damaged is not None:
         return f"run {run.id}: {run.damaged}"
     match run.status:
@@ -73,7 +82,15 @@ def failure_of(run: RunSnapshot) -> str | None:
 
 
 async def state_of(gateway: Gateway, update: Update) -> dict[str, Any]:
-    """Return a run's state, with its result or error, or with what it waits for and how to answer."""
+    """Return a JSON description of a run, which always has ``run``, ``workflow`` and ``status``.
+
+    A run that has ended adds ``result`` or ``error``. An unfinished run adds those of the following that apply:
+
+    - ``progress``: its progress message.
+    - ``requests``: its open requests, each with instructions in ``toAnswer``.
+    - ``waitsFor`` and ``waitingOn``: its other waits, as texts and as data. The texts also say why the run is stuck.
+    - The fields in `_RUN_FIELDS`, in camel case.
+    """
     run = update.read()
     state: dict[str, Any] = {"run": run.id, "workflow": run.workflow, "status": run.status.value}
     if run.status.is_final:
@@ -83,39 +100,43 @@ async def state_of(gateway: Gateway, update: Update) -> dict[str, Any]:
         state["progress"] = run.progress.message
     requests = await open_requests(gateway.engine, update)
     if requests:
-        state["requests"] = [await _request_fields(gateway, one) for one in requests]
-    others = [one for one in run.waiting_on if one.request_id is None or one.kind == "message"]
-    if others or run.stuck:
-        state["waitsFor"] = [*map(awaited, others), *([run.stuck] if run.stuck else [])]
-    if others:
-        state["waitingOn"] = [one.model_dump(mode="json", by_alias=True, exclude_defaults=True) for one in others]
+        state["requests"] = [await _request_fields(gateway, request) for request in requests]
+    # A wait for a message counts as another wait, even if it has a request id.
+    other_waits = [wait for wait in run.waiting_on if wait.request_id is None or wait.kind == "message"]
+    if other_waits or run.stuck:
+        state["waitsFor"] = [*map(awaited, other_waits), *([run.stuck] if run.stuck else [])]
+    if other_waits:
+        state["waitingOn"] = [
+            wait.model_dump(mode="json", by_alias=True, exclude_defaults=True) for wait in other_waits
+        ]
     return state | run.model_dump(mode="json", by_alias=True, exclude_defaults=True, include=_RUN_FIELDS)
 
 
 async def _request_fields(gateway: Gateway, request: Request) -> dict[str, Any]:
-    """Return every field of a request that the HTTP API sets, and how to answer it."""
+    """Return a request's fields as in the HTTP API, plus the URLs of its files and instructions for answering."""
     fields: dict[str, Any] = {"request": request.id, "kind": request.kind, "prompt": request.prompt}
+    # An approval always has a payload here, even if it is None, which the dump below would omit.
     if request.kind == "approval":
         fields["payload"] = request.payload
     fields |= request.model_dump(mode="json", by_alias=True, exclude_defaults=True, exclude={"id", "status", "digest"})
     files = attachments_in([request.payload, request.original])
     if files:
-        fields["files"] = [{**one._asdict(), "url": gateway.file_url(request, one.sha256)} for one in files]
+        fields["files"] = [{**file._asdict(), "url": gateway.file_url(request, file.sha256)} for file in files]
     return {**fields, "seen": request.seen, "toAnswer": await gateway.answer_instructions(request)}
 
 
 def message_of(state: Mapping[str, Any]) -> str:
     """Render what `state_of` returns for an unfinished run as text: its progress, requests and other waits."""
     requests = state.get("requests", ())
-    parts = [state["progress"]] if "progress" in state else []
-    parts += ["is being cancelled"] if state.get("cancelling") else []
-    parts += [f"{one['prompt']} ({one['toAnswer']})" for one in requests]
-    parts += [f"waits for {one}" for one in state.get("waitsFor", ())]
-    return "\n\n".join(filter(None, ["; ".join(parts), *map(_details_of, requests)]))
+    clauses = [state["progress"]] if "progress" in state else []
+    clauses += ["is being cancelled"] if state.get("cancelling") else []
+    clauses += [f"{request['prompt']} ({request['toAnswer']})" for request in requests]
+    clauses += [f"waits for {wait}" for wait in state.get("waitsFor", ())]
+    return "\n\n".join(filter(None, ["; ".join(clauses), *map(_details_of, requests)]))
 
 
 def _details_of(request: Mapping[str, Any]) -> str:
     """Return what a client that reads only text needs to answer a request."""
-    found = [(label, request[name]) for name, label in _LABEL_BY_DETAIL.items() if request.get(name) is not None]
-    lines = [f"{label}: {text_of(value)}" for label, value in found]
+    details = [(label, request[name]) for name, label in _LABEL_BY_DETAIL.items() if request.get(name) is not None]
+    lines = [f"{label}: {text_of(value)}" for label, value in details]
     return "\n".join([f"Request {request['request']} ({request['kind']}, seen {request['seen']})", *lines])

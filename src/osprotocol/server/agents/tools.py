@@ -1,4 +1,9 @@
-"""The tools of the MCP server: one for each workflow, and four for runs."""
+"""Defines the tools of the MCP server: one that starts each workflow, and four built-in tools for runs.
+
+The built-in tools (`RUN_TOOLS`) list, read, answer and cancel runs, so that a client can follow a run without any
+optional MCP feature. `mcp.py` lists tools with `tools_of`, and dispatches a call through `RUN_TOOLS` or
+`workflow_of_tool`. Language models read the names, descriptions and schemas here, so they are part of the interface.
+"""
 
 from __future__ import annotations
 
@@ -19,12 +24,13 @@ from osprotocol.server.agents.run_status import STATE_SCHEMA, state_of
 from osprotocol.server.auth.permissions import Permission
 
 PATIENCE_S = 20.0
-"""How long a call waits for a run. Clients end a call after a minute, the server after half of one."""
+"""How long a call waits for a run. It stays below the timeouts of clients (60 s) and of the server (30 s)."""
 MOMENT_S = 0.5
-"""How long a call waits where the client can look again by itself."""
+"""How long a call waits for a run when the client can poll for the outcome afterwards."""
 _LISTED = 20
 _NAME_CHARACTERS = 64
 _NOTHING = {"type": "object", "properties": {}}
+"""The input schema of a workflow that takes no input."""
 _RUN = {"type": "string", "description": "Id of the run."}
 _SECONDS = {"type": "integer", "minimum": 0, "maximum": int(PATIENCE_S), "description": "How long to wait for news."}
 _RUNS_SCHEMA = {
@@ -41,13 +47,17 @@ Arguments = Mapping[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class RunTool:
-    """A tool that is no workflow.
+    """A built-in tool, which acts on existing runs instead of starting a workflow.
 
     Attributes:
-        needs: what a person has to be allowed to, to be offered it. Acting asks again, for what it does.
-        required: the arguments that cannot be left out.
-        only_reads: whether it changes nothing.
-        output: JSON Schema of what it returns.
+        name: the name by which a model calls the tool.
+        description: tells the model what the tool does.
+        `needs`: the permission that a person needs to see the tool listed. The gateway checks each action again.
+        properties: the JSON Schema of each argument, by name.
+        `act`: the function that runs the tool with validated arguments.
+        required: the names of the arguments that cannot be left out.
+        `only_reads`: whether the tool changes nothing.
+        `output`: the JSON Schema of the tool's result.
     """
 
     name: str
@@ -61,21 +71,21 @@ class RunTool:
 
     @property
     def schema(self) -> dict[str, Any]:
-        """JSON Schema of its arguments."""
-        closed = {"required": list(self.required), "additionalProperties": False}
-        return {"type": "object", "properties": self.properties, **closed}
+        """The JSON Schema of the tool's arguments."""
+        constraints = {"required": list(self.required), "additionalProperties": False}
+        return {"type": "object", "properties": self.properties, **constraints}
 
     def shown(self) -> dict[str, Any]:
-        """As clients list it."""
+        """Return the tool's entry in the result of ``tools/list``."""
         hints = {"readOnlyHint": self.only_reads, "destructiveHint": self.name == "cancel_run"}
         schemas = {"inputSchema": self.schema, "outputSchema": self.output}
         return {"name": self.name, "description": self.description, **schemas, "annotations": hints}
 
     async def call(self, gateway: Gateway, given: Arguments) -> Any:
-        """Do it; gives JSON data.
+        """Validate the arguments, run the tool, and return its result as JSON data.
 
         Raises:
-            InvalidValueError: an argument is missing, unknown or of another type.
+            InvalidValueError: an argument is missing, unknown or of the wrong type.
         """
         problems = problems_in(dict(given), self.schema)
         if problems:
@@ -85,9 +95,9 @@ class RunTool:
 
 async def _list_runs(gateway: Gateway, given: Arguments) -> Any:
     status = (RunStatus(given["status"]),) if "status" in given else ()
-    chosen = Filter(status=status, workflow=given.get("workflow"), text=given.get("text"))
-    page = await gateway.engine.list_runs(chosen, _LISTED, None)
-    found = [
+    run_filter = Filter(status=status, workflow=given.get("workflow"), text=given.get("text"))
+    page = await gateway.engine.list_runs(run_filter, _LISTED, None)
+    runs = [
         {
             "run": run.id,
             "title": run.title,
@@ -97,34 +107,41 @@ async def _list_runs(gateway: Gateway, given: Arguments) -> Any:
         }
         for run in page.items
     ]
-    return {"runs": found, "more": page.next_cursor is not None}
+    return {"runs": runs, "more": page.next_cursor is not None}
 
 
 async def _get_run(gateway: Gateway, given: Arguments) -> Any:
+    """Return a run's state. With ``wait``, first wait that long for the run to end or to await something else."""
     update = await gateway.engine.get(given["run"])
     if given.get("wait") and not update.status.is_final:
-        before = _rest_of(update)
+        initial_waits = _rest_of(update)
 
-        def is_news(now: Update) -> bool:
-            return is_at_rest(now) and _rest_of(now) != before
+        def has_moved_on(current: Update) -> bool:
+            return is_at_rest(current) and _rest_of(current) != initial_waits
 
-        update = await wait_until(gateway.engine, update.run_id, is_news, given["wait"])
+        update = await wait_until(gateway.engine, update.run_id, has_moved_on, given["wait"])
     return await state_of(gateway, update)
 
 
 def is_at_rest(update: Update) -> bool:
-    """Whether a run has ended, or waits for somebody."""
+    """Return whether a run has ended, or has the status ``AWAITING``."""
     return update.status.is_final or update.status is RunStatus.AWAITING
 
 
 def _rest_of(update: Update) -> tuple[RunStatus, frozenset[Any]]:
-    """Return what a run waits for, to be compared. Waits for the limits of steps come and go by themselves."""
+    """Return a run's status and waits, for detecting a change.
+
+    Steps that wait for a limit are left out, because those waits come and go by themselves.
+    """
     waits = (wait for wait in update.read().waiting_on if wait.limit is None)
     return update.status, frozenset((wait.kind, wait.request_id, wait.since) for wait in waits)
 
 
 async def _answer(gateway: Gateway, given: Arguments) -> Any:
+    """Vote on an approval or answer an input request, and return the run's state shortly afterwards."""
     request = await gateway.engine.find_request(given["request"])
+    # An interrupt (an input request from LangGraph) accepts either a vote or a value. If a model sends both, the value
+    # wins, unless it is a refusal in words such as "no": the graph would treat that text as true.
     has_other_answer = "value" in given and not is_refusal(given["value"])
     decides_interrupt = is_interrupt(request) and "decision" in given and not has_other_answer
     if request.kind == "approval" or decides_interrupt:
@@ -142,12 +159,14 @@ async def _answer(gateway: Gateway, given: Arguments) -> Any:
 async def _cancel_run(gateway: Gateway, given: Arguments) -> Any:
     run_id = (await gateway.engine.get(given["run"])).run_id
     await gateway.cancel(run_id, given.get("reason"))
-    return await state_of(gateway, await wait_until(gateway.engine, run_id, lambda now: now.status.is_final, MOMENT_S))
+    return await state_of(
+        gateway, await wait_until(gateway.engine, run_id, lambda current: current.status.is_final, MOMENT_S)
+    )
 
 
 RUN_TOOLS = {
-    one.name: one
-    for one in (
+    tool.name: tool
+    for tool in (
         RunTool(
             "list_runs",
             f"List the newest {_LISTED} runs of workflows.",
@@ -204,37 +223,44 @@ RUN_TOOLS = {
 
 
 def workflow_of_tool(gateway: Gateway, tool: str) -> str | None:
-    """The name of the workflow that a tool starts, if this person sees it."""
+    """Return the name of the workflow that a tool starts; None if there is none that the person may see."""
     return workflows_by_tool(tuple(gateway.engine._catalog().names)).get(tool)
 
 
 @lru_cache(maxsize=256)
 def workflows_by_tool(workflows: tuple[str, ...]) -> Mapping[str, str]:
-    """The workflows by the names of their tools, which models spell with fewer characters than we do."""
-    found: dict[str, str] = {}
+    """Return the workflow names by tool name.
+
+    Models allow fewer characters in a tool's name than a workflow's name may have, so ``billing.refund`` becomes
+    ``billing_refund``. A name that is already taken, also by a built-in tool, gets a suffix such as ``_2``.
+    """
+    workflow_by_tool: dict[str, str] = {}
     for workflow in sorted(workflows):
-        word = re.sub(r"[^A-Za-z0-9_-]+", "_", workflow)[:_NAME_CHARACTERS]
-        name, number = word, 1
-        while name in found or name in RUN_TOOLS:
+        base_name = re.sub(r"[^A-Za-z0-9_-]+", "_", workflow)[:_NAME_CHARACTERS]
+        name, number = base_name, 1
+        while name in workflow_by_tool or name in RUN_TOOLS:
             number += 1
-            name = f"{word[: _NAME_CHARACTERS - 5]}_{number}"
-        found[name] = workflow
-    return found
+            name = f"{base_name[: _NAME_CHARACTERS - 5]}_{number}"
+        workflow_by_tool[name] = workflow
+    return workflow_by_tool
 
 
 def tools_of(gateway: Gateway, only: str | None = None) -> list[dict[str, Any]]:
-    """What this person may use. With `only`, it leaves out the workflows of other tools."""
+    """Return the entries of ``tools/list`` for the tools that the person may use.
+
+    If `only` names a tool, the tools of all other workflows are left out, which saves describing them.
+    """
     catalog = gateway.engine._catalog()
-    workflows = workflows_by_tool(tuple(catalog.names)) if gateway.may(Permission.START) else {}
-    wanted = workflows if only is None else [only]
-    infos = {tool: catalog.describe(workflows[tool]) for tool in wanted if tool in workflows}
-    flows = [
+    workflow_by_tool = workflows_by_tool(tuple(catalog.names)) if gateway.may(Permission.START) else {}
+    tool_names = workflow_by_tool if only is None else [only]
+    info_by_tool = {tool: catalog.describe(workflow_by_tool[tool]) for tool in tool_names if tool in workflow_by_tool}
+    workflow_tools = [
         {
             "name": name,
             "description": info.description or f"Start the workflow {info.name}.",
             "inputSchema": info.input_schema or _NOTHING,
             "outputSchema": STATE_SCHEMA,
         }
-        for name, info in infos.items()
+        for name, info in info_by_tool.items()
     ]
-    return [*flows, *(tool.shown() for tool in RUN_TOOLS.values() if gateway.may(tool.needs))]
+    return [*workflow_tools, *(tool.shown() for tool in RUN_TOOLS.values() if gateway.may(tool.needs))]
