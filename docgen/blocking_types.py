@@ -7,6 +7,7 @@ import inspect
 import re
 import subprocess
 import sys
+import textwrap
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -30,6 +31,7 @@ _MIRRORS = (
 )
 _EXTENDED = ("schedule",)
 """Written by hand, but with a call of the mirrored method."""
+_EXAMPLE = re.compile(r"\n\nExample:\n    ```python\n.*?\n    ```", re.DOTALL)
 _HEAD = """# Written by `make docs` from the async classes. Do not edit.
 
 from typing import Generic, ParamSpec, TypeVar, overload
@@ -72,6 +74,7 @@ def stub() -> str:
 def _members(definition: ast.ClassDef, names: set[str]) -> Iterator[str]:
     functions = [one for one in definition.body if isinstance(one, ast.FunctionDef | ast.AsyncFunctionDef)]
     overloaded = {one.name for one in functions if "overload" in map(ast.unparse, one.decorator_list)}
+    docstring_by_name = {function.name: _blocking_docstring(function) for function in functions}  # the last one wins
     for field in definition.body:
         if isinstance(field, ast.AnnAssign) and not (name := ast.unparse(field.target)).startswith("_"):
             yield f"@property\ndef {name}(self) -> {ast.unparse(field.annotation)}: ..."
@@ -81,4 +84,12 @@ def _members(definition: ast.ClassDef, names: set[str]) -> Iterator[str]:
             assert one.returns is not None
             returns = re.sub(r"\b(Execution|Listing|Request|Schedule)\b", r"Blocking\1", ast.unparse(one.returns))
             yield from (f"@{name}" for name in decorators)
-            yield f"def {one.name}({ast.unparse(one.args)}) -> {returns.replace('AsyncIterator', 'Iterator')}: ..."
+            head = f"def {one.name}({ast.unparse(one.args)}) -> {returns.replace('AsyncIterator', 'Iterator')}:"
+            yield f'{head}\n    """{docstring_by_name[one.name]}\n    """'
+
+
+def _blocking_docstring(function: ast.FunctionDef | ast.AsyncFunctionDef) -> str:
+    """Return the docstring for an editor to show, indented, and without what holds only for async code."""
+    text = _EXAMPLE.sub("", ast.get_docstring(function) or "")
+    text = re.sub(r"Await it for one `Page`, or use ``async for`` for", "Read `items` for one page, or loop over", text)
+    return textwrap.indent(text, "    ").strip()

@@ -12,6 +12,7 @@ import osprotocol
 from docgen.python_reference import RETURNED, SECTIONS, members_of
 from docgen.site.pages import Page
 from osprotocol import errors
+from osprotocol.protocol._options import Options
 
 ADAPTERS = (
     "osprotocol.agents.pydantic_ai.Durable",
@@ -55,7 +56,10 @@ def _entries(module: ModuleType, names: Iterable[str]) -> Iterable[str]:
         if not callable(found):
             yield f"## `{name}`\n\n`{found!r}` in this version.\n\n"
             continue
-        yield _entry(_path_of(found), prefix + name, members=_members(found))
+        # The docstring of an option class lists its fields, and that of its `__init__` the same names as arguments.
+        is_options = inspect.isclass(found) and issubclass(found, Options)
+        hidden = {"show_docstring_attributes": False} if is_options else {}
+        yield _entry(_path_of(found), prefix + name, members=_members(found), **hidden)
         if name in RETURNED:
             yield _entry(_path_of(RETURNED[name]), RETURNED[name].__name__, members=_members(RETURNED[name]))
 

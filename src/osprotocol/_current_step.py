@@ -97,6 +97,9 @@ class CurrentStep(ABC):
         The workflow receives the JSON or form data with ``ctx.wait_for_message(name, Type)``. Duplicate deliveries
         count only once. Keep the URL secret: anyone who knows it can send the message.
 
+        Args:
+            name: the name of the message.
+
         Raises:
             NotSupportedError: ``osp serve`` has never been started for this database.
         """
@@ -104,7 +107,13 @@ class CurrentStep(ABC):
 
     @abstractmethod
     def report_progress(self, current: int, total: int = 0, message: str | None = None) -> None:
-        """Report the progress of the step. Outside `ctx.map`, a run that reports no progress shows this one."""
+        """Report the progress of the step. Outside `ctx.map`, a run that reports no progress shows this one.
+
+        Args:
+            current: how many items are done.
+            total: how many items there are. Default: 0, which means unknown.
+            message: a text for people, shown with the progress.
+        """
 
     @property
     def checkpoint(self) -> Any:
@@ -124,6 +133,18 @@ class CurrentStep(ABC):
         It returns at once, so you can call it for each item. The value must stand for all earlier items too: with a
         thread pool, save in the loop over ``pool.map(...)``. The next attempt may run on another machine, and with
         newer code: do not point into a local file, or behind rows that are not committed.
+
+        Example:
+            ```python
+            @task(retry=3, idle_timeout=60)
+            def import_pages(count: int) -> None:
+                step = current_step()
+                for page in range(step.checkpoint or 0, count):
+                    print(f"page {page}")  # page 0, then page 1
+                    step.save_checkpoint(page + 1)
+
+            osprotocol.run(import_pages, 2)
+            ```
 
         Survives a crash: the last value that was stored, which happens twice a second and when the attempt ends.
 
@@ -145,6 +166,10 @@ class CurrentStep(ABC):
         Failed attempts of the step count too. When the `Budget` of the run is spent, the run asks a person before its
         next step.
 
+        Args:
+            usd: US dollars to add. Default: 0.
+            tokens: language model tokens to add. Default: 0.
+
         Survives a crash: the amounts, once this attempt of the step has ended.
 
         Raises:
@@ -154,7 +179,12 @@ class CurrentStep(ABC):
 
     @abstractmethod
     def log(self, message: str, /, **fields: Any) -> None:
-        """Add a line to the run's log, marked with the step's name."""
+        """Add a line to the run's log, marked with the step's name.
+
+        Args:
+            message: the text of the line.
+            **fields: named values to store with the line.
+        """
 
     def send(self, data: Any) -> None:
         """Stream data to everyone who is watching the run, for example the next tokens from a language model.

@@ -77,6 +77,13 @@ class Run(Generic[R_co]):
     async def start(self) -> Execution[R_co]:
         """Start the run and return its handle. A second call returns the same handle.
 
+        Example:
+            ```python
+            run = checkout.with_options(retry=3).create_run(7)
+            execution = await run.start()
+            print(await execution.result)  # parcel 7
+            ```
+
         Survives a crash: the run, once this returns.
 
         Raises:

@@ -20,6 +20,18 @@ class Saga(ABC):
         Call it before the step that it undoes, so that it also covers a step that is cut off. So the function must
         tolerate having nothing to undo. It gets copies of the arguments as they are now.
 
+        Example:
+            ```python
+            async with ctx.saga() as saga:
+                saga.undo(refund, 7)
+                await ctx.step(charge, 7)
+            ```
+
+        Args:
+            fn: the step that undoes the work.
+            *args: the arguments of the step.
+            **kwargs: its keyword arguments.
+
         Survives a crash: the registration, from before the next step begins.
 
         Raises:

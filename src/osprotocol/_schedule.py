@@ -38,15 +38,27 @@ class Schedule:
         return self.info.name
 
     async def pause(self, *, by: str | None = None) -> None:
-        """Pause the schedule. Runs that are due during the pause are skipped."""
+        """Pause the schedule. Runs that are due during the pause are skipped.
+
+        Args:
+            by: who pauses. Default: `Client.person`.
+        """
         await self._change("pause", by)
 
     async def resume(self, *, by: str | None = None) -> None:
-        """Resume the schedule. The next run starts when the rule is due again."""
+        """Resume the schedule. The next run starts when the rule is due again.
+
+        Args:
+            by: who resumes. Default: `Client.person`.
+        """
         await self._change("resume", by)
 
     async def delete(self, *, by: str | None = None) -> None:
-        """Delete the schedule. Its runs are kept."""
+        """Delete the schedule. Its runs are kept.
+
+        Args:
+            by: who deletes. Default: `Client.person`.
+        """
         await self._change("delete", by)
 
     async def _change(self, action: ScheduleAction, by: str | None) -> None:

@@ -118,12 +118,38 @@ class Client:
 
     @_compat.also_accepts(_compat.first_by_name)
     def create_run(self, workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> Run[R]:
-        """Like `Workflow.create_run`, for a run that starts on this client."""
+        """Create a run without starting it, like `Workflow.create_run`. The run starts on this client.
+
+        Example:
+            ```python
+            run = client.create_run(checkout, 7)
+            execution = await run.start()
+            print(await execution.result)  # parcel 7
+            ```
+
+        Args:
+            workflow: a workflow or task. For options, pass ``workflow.with_options(...)``.
+            *args: the arguments of the workflow, without the context.
+            **kwargs: its keyword arguments.
+        """
         check_workflow(workflow)
         return workflow.create_run(*args, **kwargs)._copy_for(self._engine)
 
     async def start(self, workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> Execution[R]:
-        """Like `Workflow.start`, on this client."""
+        """Start a run on this client, and return its handle. Like `Workflow.start`.
+
+        Example:
+            ```python
+            execution = await client.start(checkout.with_options(retry=3), order=7)
+            parcel = await execution.result
+            print(parcel)  # parcel 7
+            ```
+
+        Args:
+            workflow: a workflow or task. For options, pass ``workflow.with_options(...)``.
+            *args: the arguments of the workflow, without the context.
+            **kwargs: its keyword arguments.
+        """
         return await Run(workflow, args, kwargs, self._engine).start_alone()
 
     @overload
@@ -132,6 +158,13 @@ class Client:
     async def get(self, run_id: str, workflow: Workflow[..., R]) -> Execution[R]: ...
     async def get(self, run_id: str, workflow: Workflow[..., Any] | None = None) -> Execution[Any]:
         """Return the handle to a run.
+
+        Example:
+            ```python
+            execution = await client.get(run_id, publish)
+            print(execution.status)  # awaiting
+            print(execution.requests[0].prompt)  # Publish Tokyo?
+            ```
 
         Args:
             run_id: the id of the run, a unique prefix, or its short id.
@@ -167,6 +200,13 @@ class Client:
 
         The items are snapshots. To act on a run, use `get`.
 
+        Example:
+            ```python
+            await checkout.with_options(labels={"customer": "acme"}).start(7)
+            async for run in client.runs(workflow=checkout, label="customer=acme"):
+                print(run.workflow, run.labels)  # checkout {'customer': 'acme'}
+            ```
+
         Args:
             status: one or more statuses.
             workflow: a workflow or its name.
@@ -182,7 +222,7 @@ class Client:
             children: True for child runs, False for the others.
             arguments: words that are all in the run's arguments, in any case. Secrets never match. Without a time such
                 as `started_after`, only the last 24 hours are searched.
-            limit: size of the awaited page, from 1 to `PAGE_SIZE`.
+            limit: the size of the page, from 1 to `PAGE_SIZE`. Default: 50.
             cursor: `next_cursor` of the previous page.
         """
         started, ended = (started_after, started_before), (ended_after, ended_before)
@@ -215,12 +255,19 @@ class Client:
     ) -> Listing[Request]:
         """List requests, oldest first. Await it for one `Page`, or use ``async for`` for all requests.
 
+        Example:
+            ```python
+            async for request in client.requests(run_id=run_id, person="ann"):
+                print(request.prompt)  # Publish Tokyo?
+                await request.approve(by="ann")
+            ```
+
         Args:
-            open: True for open requests, False for closed ones, None for both.
+            open: True (the default) for open requests, False for closed ones, None for both.
             person: only requests that this person may answer.
             kind: ``approval``, ``input`` or ``attention``.
             run_id: only requests of this run.
-            limit: size of the awaited page, from 1 to `PAGE_SIZE`.
+            limit: the size of the page, from 1 to `PAGE_SIZE`. Default: 50.
             cursor: `next_cursor` of the previous page.
         """
         chosen = RequestFilter(open, person, kind, run_id)
@@ -233,7 +280,10 @@ class Client:
         return Listing(read, limit, cursor)
 
     async def find_request(self, request_id: str) -> tuple[Execution[Any], Request]:
-        """Return the handle to a request's run, and the request. A unique prefix of the id is enough.
+        """Return the handle to a request's run, and the request.
+
+        Args:
+            request_id: the id of the request, or a unique prefix.
 
         Raises:
             RequestNotFoundError: no request has that id.
@@ -244,7 +294,11 @@ class Client:
         return execution, execution._responder.bind(request)
 
     def events(self, after: int = 0) -> AsyncIterator[Event]:
-        """Yield the events of all runs with a cursor above `after`, then new events as they happen."""
+        """Yield the events of all runs with a cursor above `after`, then new events as they happen.
+
+        Args:
+            after: the `cursor` of the last event that you have. Default: read from the start.
+        """
         return whole_events(self._engine, after)
 
     async def start_many(self, workflow: OneArgument[T, Any], inputs: Iterable[T]) -> list[str]:
@@ -252,6 +306,17 @@ class Client:
 
         Each input is the only argument of its run. All inputs are checked before the first run starts. If the workflow
         has an idempotency key, you can repeat an interrupted call: runs that already started do not start twice.
+
+        Example:
+            ```python
+            run_ids = await client.start_many(send_receipt, [7, 8, 9])
+            last = await client.get(run_ids[-1])
+            print(await last.result)  # receipt 9
+            ```
+
+        Args:
+            workflow: a workflow or task that takes one argument. For options, pass ``workflow.with_options(...)``.
+            inputs: the argument of each run.
 
         Survives a crash: the runs that were already stored.
 
@@ -272,6 +337,13 @@ class Client:
 
         Returns the number of waiting runs that received it. The message is also kept for runs that wait for it later:
         for at least seven days, and for as long as one of them can be retried.
+
+        Example:
+            ```python
+            execution = await await_payment.start(7)
+            await client.send("paid", 120, key="order-7")
+            print(await execution.result)  # 120
+            ```
 
         Args:
             name: name of the message, for example ``"payment"``.
@@ -298,20 +370,23 @@ class Client:
     ) -> Schedule:
         """Create a schedule, or replace the schedule of that name. It starts a run each time the rule is due.
 
-        ```python
-        await client.schedule("report", "0 9 * * MON-FRI", report.create_run("Tokyo"))
-        ```
-
         A paused schedule stays paused when you replace it. If no worker was running when runs were due, the latest of
         them starts late, and the others are skipped.
+
+        Example:
+            ```python
+            run = publish.create_run("Tokyo")
+            schedule = await client.schedule("morning-post", "0 9 * * MON-FRI", run, zone="Asia/Tokyo")
+            await schedule.pause()
+            ```
 
         Args:
             name: name of the schedule. Its runs have the label ``schedule=NAME``.
             rule: a five-field cron expression, a name such as ``@daily``, or a `timedelta`, counted from now.
             run: the run to start. Its options cannot contain functions.
-            zone: time zone of the cron expression, such as ``"Europe/Berlin"``.
+            zone: time zone of the cron expression, such as ``"Europe/Berlin"``. Default: UTC.
             overlap: what to do when the previous run has not ended: ``skip`` the new run, ``allow`` both, or
-                ``cancel`` the previous one. A run that waits for a person has not ended.
+                ``cancel`` the previous one. A run that waits for a person has not ended. Default: ``skip``.
             by: who creates it. Default: `Client.person`.
 
         Survives a crash: the schedule, once this returns.
@@ -332,26 +407,51 @@ class Client:
     ) -> list[BulkResult]:
         """Cancel all runs that match a filter, including child runs, and return a result for each.
 
+        Example:
+            ```python
+            await client.start_many(publish, ["Tokyo", "Kyoto"])
+            results = await client.cancel_many(workflow=publish, reason="the campaign is over")
+            print([result.ok for result in results])  # [True, True]
+            ```
+
         Args:
             reason: recorded with each run.
             by: who cancels. Default: `Client.person`.
-            graceful: as in `Execution.cancel`.
+            graceful: False ends the runs immediately, without cleanup or undos. Default: each run's `Cancel.graceful`.
             **filter: the filters of `runs`; none may be empty. `limit` is the most runs to act on, parents first.
         """
         return await self._steer(c.Cancel(by or self.person, reason, graceful), filter)
 
     async def pause_many(self, *, reason: str | None = None, by: str | None = None, **filter: Any) -> list[BulkResult]:
-        """Pause all runs that match a filter, and return a result for each. See `runs` for filters."""
+        """Pause all runs that match a filter, and return a result for each.
+
+        Args:
+            reason: recorded with each pause.
+            by: who pauses. Default: `Client.person`.
+            **filter: the filters of `runs`; none may be empty. `limit` is the most runs to act on.
+        """
         return await self._steer(c.Pause(by or self.person, reason), filter)
 
     async def resume_many(self, *, by: str | None = None, **filter: Any) -> list[BulkResult]:
-        """Resume all runs that match a filter, oldest first, and return a result for each. See `runs` for filters."""
+        """Resume all runs that match a filter, oldest first, and return a result for each.
+
+        Args:
+            by: who resumes. Default: `Client.person`.
+            **filter: the filters of `runs`; none may be empty. `limit` is the most runs to act on.
+        """
         return await self._steer(c.Resume(by or self.person), filter)
 
     async def retry_many(self, *, again: bool = False, by: str | None = None, **filter: Any) -> list[BulkResult]:
         """Retry all failed runs that match a filter, oldest first, and return a result for each.
 
         To check first how many runs failed, and why, use `failures`.
+
+        Example:
+            ```python
+            await (await restock.start("tea")).wait()  # fails
+            results = await client.retry_many(workflow=restock)
+            print([result.ok for result in results])  # [True]
+            ```
 
         Args:
             again: also retry runs that already have a successor.
@@ -374,22 +474,51 @@ class Client:
 
         Logs a warning for each worker that may still begin steps, such as one of an earlier release.
 
+        Example:
+            ```python
+            await client.pause_queue("default", reason="database maintenance")
+            execution = await checkout.start(7)  # waits
+            await client.resume_queue("default")
+            print(await execution.result)  # parcel 7
+            ```
+
+        Args:
+            name: the name of the queue.
+            reason: recorded with the pause.
+            by: who pauses. Default: `Client.person`.
+
         Survives a crash: the pause, once this returns.
         """
         await self._set_paused("queue", name, True, reason, by)
 
     async def resume_queue(self, name: str, *, by: str | None = None) -> None:
-        """End the pause of a queue. Paused workflows and paused runs in it stay paused."""
+        """End the pause of a queue. Paused workflows and paused runs in it stay paused.
+
+        Args:
+            name: the name of the queue.
+            by: who resumes. Default: `Client.person`.
+        """
         await self._set_paused("queue", name, False, None, by)
 
     async def pause_workflow(
         self, name: str | Workflow[..., Any], *, reason: str | None = None, by: str | None = None
     ) -> None:
-        """Like `pause_queue`, for the runs of a workflow or task in all queues."""
+        """Like `pause_queue`, for the runs of a workflow or task in all queues.
+
+        Args:
+            name: the workflow or task, or its name.
+            reason: recorded with the pause.
+            by: who pauses. Default: `Client.person`.
+        """
         await self._set_paused("workflow", name.name if isinstance(name, Workflow) else name, True, reason, by)
 
     async def resume_workflow(self, name: str | Workflow[..., Any], *, by: str | None = None) -> None:
-        """End the pause of a workflow. Paused queues and paused runs stay paused."""
+        """End the pause of a workflow. Paused queues and paused runs stay paused.
+
+        Args:
+            name: the workflow or task, or its name.
+            by: who resumes. Default: `Client.person`.
+        """
         await self._set_paused("workflow", name.name if isinstance(name, Workflow) else name, False, None, by)
 
     async def _set_paused(self, kind: PauseKind, name: str, paused: bool, reason: str | None, by: str | None) -> None:
@@ -400,6 +529,9 @@ class Client:
 
     async def delete(self, run_id: str) -> None:
         """Delete a final run and its children.
+
+        Args:
+            run_id: the id of the run.
 
         Raises:
             InvalidTransitionError: the run is not final, or an unfinished run needs it.
@@ -418,6 +550,13 @@ class Client:
 
         A child run is deleted with its parent, or on its own once the parent is in a later chapter. The runs that
         remain are logged with the reason: as a warning if you pass a label. ``keep=`` does not protect a run.
+
+        Example:
+            ```python
+            await (await checkout.start(7)).wait()
+            deleted = await client.prune(older_than=timedelta(days=30), workflow=checkout)
+            print(deleted)  # 0
+            ```
 
         Args:
             older_than: a time with a time zone, or a duration. A number is seconds.
@@ -456,6 +595,9 @@ class Client:
     async def backup(self, target: str | Path) -> None:
         """Copy the whole database to a new file. Workers can keep running.
 
+        Args:
+            target: the path of the new file.
+
         Raises:
             NotSupportedError: the client is connected to a server. Run ``osp backup`` on the server's machine.
         """
@@ -467,6 +609,9 @@ class Client:
 
     def workflow(self, name: str) -> Workflow[..., Any]:
         """Return the workflow with that name. A workflow that only the server has takes and returns plain JSON.
+
+        Args:
+            name: the name of the workflow or task.
 
         Raises:
             UnknownWorkflowError: no workflow has that name.
@@ -488,14 +633,26 @@ class Client:
         These are the runs that `retry_many` retries with the same filter. `ended_after` and `ended_before` choose the
         period.
 
+        Example:
+            ```python
+            await (await restock.start("tea")).wait()  # fails
+            for failure in (await client.failures()).items:
+                print(failure.workflow, failure.runs)  # restock 1
+            ```
+
         Args:
-            columns: the number of time buckets in which each reason is counted, from 1 to `PAGE_SIZE`.
+            columns: the number of time buckets in which each reason is counted, from 1 to `PAGE_SIZE`. Default: 48.
             **filter: the filters of `runs`, except `text` and `arguments`.
         """
         return await self._engine.failures(self._in_real_time(filter_of(**filter)), columns)
 
     async def histogram(self, *, columns: int = COLUMNS, **filter: Any) -> Histogram:
-        """Count ended runs per time bucket, by default over the last 24 hours. Takes the arguments of `failures`."""
+        """Count ended runs per time bucket, by default over the last 24 hours.
+
+        Args:
+            columns: the number of time buckets, from 1 to `PAGE_SIZE`. Default: 48.
+            **filter: the filters of `failures`.
+        """
         return await self._engine.histogram(self._in_real_time(filter_of(**filter)), columns)
 
     async def workers(self) -> list[WorkerInfo]:
@@ -504,6 +661,9 @@ class Client:
 
     async def evict(self, worker_id: str) -> int:
         """Release all runs of a hung worker, and return their number. The worker's later writes are rejected.
+
+        Args:
+            worker_id: the `id` of an item of `workers`.
 
         Raises:
             WorkerNotFoundError: no running worker has that id.

@@ -82,20 +82,28 @@ def connect(
 
     A server executes runs with its own workers, so only `url` and `token` apply to it.
 
+    Example:
+        ```python
+        async with connect("runs.db") as client:
+            execution = await client.start(checkout, 7)
+            print(await execution.result)  # parcel 7
+        ```
+
     Args:
         url: a file path or ``sqlite:PATH``, a ``postgresql:`` URL for several machines, or the ``http:`` or ``https:``
             URL of a server. SQLAlchemy's URLs work too, as a string or a `URL`, and so do Pydantic's URL types, such
             as `PostgresDsn`. Default: ``OSP_URL`` if it is set; otherwise the nearest ``.osp/runs.db`` in the working
             directory or a parent, or a new one in the working directory. In a step or a callback, its worker's database
             replaces a default database.
-        worker: whether this process also executes runs of the workflows that it has imported.
+        worker: whether this process also executes runs of the workflows that it has imported. Default: True.
         queues: the queues whose runs the worker executes. Default: ``default``, for workflows without a queue.
-        concurrency: how many runs execute at the same time. Waiting runs do not count.
+        concurrency: how many runs execute at the same time. Waiting runs do not count. Default: 100.
         grace: the grace period: seconds, or a timedelta, that running steps get to finish when the client closes.
+            Default: 5 seconds.
         durability: ``full`` (committed results survive a power loss), ``normal`` (they survive a process crash; after a
             power loss, the last steps may run again, but people's answers are kept) or ``off`` (for tests). On
-            PostgreSQL, ``normal`` is the same as ``full``.
-        log_level: the lowest level of `logging` records that are added to the log of the run.
+            PostgreSQL, ``normal`` is the same as ``full``. Default: ``full``.
+        log_level: the lowest level of `logging` records that are added to the log of the run. Default: ``INFO``.
         token: the token for a server. Default: ``OSP_TOKEN``, or else the content of the file ``OSP_TOKEN_FILE``.
 
     Raises:
@@ -373,6 +381,20 @@ def run(workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
     On standard error, it prints each request and message that the run or a child run waits for, with the command that
     answers it. If that is a terminal, a call in the main thread also shows a progress bar. On Ctrl-C, it prints how to
     continue the run, and raises `KeyboardInterrupt`.
+
+    Example:
+        ```python
+        @workflow
+        async def fulfill(ctx: Context, order: int) -> str:
+            return await ctx.step(ship, order)
+
+        print(osprotocol.run(fulfill, 7))  # parcel 7
+        ```
+
+    Args:
+        workflow: a workflow or task. For options, pass ``workflow.with_options(...)``.
+        *args: the arguments of the workflow, without the context.
+        **kwargs: its keyword arguments.
 
     Survives a crash: the run. It continues when a worker with this workflow connects to the database. So a
     repeated script executes both runs, and logs a warning; with ``with_options(key=...)``, it only continues the first.

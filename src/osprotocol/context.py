@@ -119,6 +119,18 @@ class Context(ContextRequests):
     async def step(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Run a function as a step and return its result. A completed step never runs again in this run.
 
+        Example:
+            ```python
+            payment = await ctx.step(charge, 7)
+            parcel = await ctx.step(ship.with_options(retry=3), order=7)
+            print(payment, parcel)  # payment 7 parcel 7
+            ```
+
+        Args:
+            fn: a function, with or without `@step` and ``async``. Pass the function itself, and do not call it.
+            *args: the arguments of the function.
+            **kwargs: its keyword arguments. Options of the step go to `@step` or `Step.with_options` instead.
+
         Survives a crash: the result of a completed step. An interrupted step runs again.
 
         Raises:
@@ -132,7 +144,15 @@ class Context(ContextRequests):
     async def sleep(self, duration: float | timedelta) -> None:
         """Wait for a number of seconds, or a timedelta. A waiting run needs no process.
 
-        A negative duration ends at once.
+        Example:
+            ```python
+            await ctx.step(charge, 7)
+            await ctx.sleep(timedelta(days=3))
+            await ctx.step(ship, 7)
+            ```
+
+        Args:
+            duration: seconds, or a timedelta. A negative duration ends at once.
 
         Survives a crash: the time when the run continues. A pause extends it.
         """
@@ -175,7 +195,16 @@ class Context(ContextRequests):
         After the first failure, running steps finish, and the other coroutines are cancelled and run their cleanup.
         Then the exception is raised.
 
-        With ``return_exceptions=True``, all operations finish, and the results contain the exceptions.
+        Example:
+            ```python
+            payment, parcel = await ctx.gather(ctx.step(charge, 7), ctx.step(ship, 7))
+            print(payment)  # payment 7
+            print(parcel)  # parcel 7
+            ```
+
+        Args:
+            *operations: calls of `ctx`, or of your own async functions that use `ctx`. Do not await them.
+            return_exceptions: let all operations finish, and return their exceptions among the results. Default: False.
         """
 
     @overload
@@ -249,10 +278,17 @@ class Context(ContextRequests):
 
         Failures work as in `gather`. A retry of the run repeats only the failed items.
 
+        Example:
+            ```python
+            orders = [7, 8, 9]
+            parcels = await ctx.map(ship, orders, max_concurrency=2)
+            print(parcels)  # ['parcel 7', 'parcel 8', 'parcel 9']
+            ```
+
         Args:
             fn: a step, task or workflow that takes one argument. Bind any others with `functools.partial`.
             items: the arguments. For a set, the results follow the order in which this process iterates over it.
-            max_concurrency: the most items that run at the same time.
+            max_concurrency: the most items that run at the same time. Default: no limit.
             return_exceptions: let all items finish, and return the exceptions of failed items among the results.
             finish: let all items finish, then raise if any of them failed. Not allowed with `return_exceptions`.
 
@@ -263,6 +299,18 @@ class Context(ContextRequests):
     @abstractmethod
     async def run(self, workflow: Workflow[P, R] | _Partial[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Run a workflow as a child run and return its result. Pausing or cancelling this run also affects the child.
+
+        Example:
+            ```python
+            parcel = await ctx.run(checkout, 7)
+            await ctx.run(send_receipt.with_options(retry=3), order=7)
+            print(parcel)  # parcel 7
+            ```
+
+        Args:
+            workflow: a workflow or task. For options, pass ``workflow.with_options(...)``.
+            *args: the arguments of the workflow, without the context.
+            **kwargs: its keyword arguments.
 
         Survives a crash: the child run. It does not start twice.
 
@@ -277,6 +325,18 @@ class Context(ContextRequests):
         The new run is not a child run: it continues no matter how this run ends. It has the workflow's options,
         including those from ``with_options``, and counts as started by the people who started this run.
 
+        Example:
+            ```python
+            await ctx.step(charge, 7)
+            receipt_id = await ctx.start(send_receipt, 7)
+            ctx.log("started the receipt", run=receipt_id)
+            ```
+
+        Args:
+            workflow: a workflow or task. For options, pass ``workflow.with_options(...)``.
+            *args: the arguments of the workflow, without the context.
+            **kwargs: its keyword arguments.
+
         Survives a crash: the run and its id. It does not start twice, even if this run is retried.
 
         Raises:
@@ -290,6 +350,22 @@ class Context(ContextRequests):
         The run keeps its id, labels, callbacks and messages, and starts a new journal, so a conversation or a loop can
         continue for years. Running steps and child runs finish first, and steps in ``finally`` blocks still run.
 
+        Example:
+            ```python
+            @workflow
+            async def ship_all(ctx: Context, order: int) -> str:
+                parcel = await ctx.step(ship, order)
+                if order < 3:
+                    await ctx.continue_with(order + 1)
+                return parcel
+
+            print(osprotocol.run(ship_all, 1))  # parcel 3
+            ```
+
+        Args:
+            *args: the arguments of the workflow in the next chapter, without the context.
+            **kwargs: its keyword arguments.
+
         Survives a crash: which chapter the run is in, and its arguments.
 
         Raises:
@@ -300,14 +376,20 @@ class Context(ContextRequests):
     async def first(self, *operations: Coroutine[Any, Any, Any]) -> tuple[int, Any]:
         """Wait for the first of several operations to finish. Returns its index and its result.
 
-        ```python
-        index, value = await ctx.first(ctx.wait_for_message("paid"), ctx.sleep(60))
-        ```
-
         The other operations end: their requests close and their child runs are cancelled. Running steps finish first,
         except those with ``process=True``, which are killed. The stored timestamps decide which operation was first,
         no matter how late a worker picks up the run. A coroutine that loses gets an `asyncio.CancelledError`, and its
         cleanup runs before this returns.
+
+        Example:
+            ```python
+            index, value = await ctx.first(ctx.wait_for_message("paid"), ctx.sleep(60))
+            if index == 1:
+                print("no payment within a minute")  # no payment within a minute
+            ```
+
+        Args:
+            *operations: calls of `ctx`, or of your own async functions that use `ctx`. Do not await them.
 
         Survives a crash: which operation was first.
         """
@@ -320,6 +402,14 @@ class Context(ContextRequests):
         a restart, the code runs again and receives the stored results of completed operations, which are matched by
         their arguments instead of their order. Everything else that the code does, such as HTTP requests, runs again
         unless it is in a step.
+
+        Example:
+            ```python
+            async def agent() -> list[str]:
+                return await asyncio.gather(ctx.step(charge, 7), ctx.step(ship, 7))
+
+            print(await ctx.host(agent()))  # ['payment 7', 'parcel 7']
+            ```
 
         Args:
             coroutine: the code, for example ``agent.run(prompt)``.
@@ -351,6 +441,17 @@ class Context(ContextRequests):
         Each call returns the oldest message that this run has not received. Messages that arrived before the call
         count too. A message that does not fit the type is skipped, with a line in the run's log.
 
+        Example:
+            ```python
+            @workflow
+            async def collect(ctx: Context, order: int) -> int:
+                return await ctx.wait_for_message("paid", int, key=f"order-{order}", timeout=timedelta(days=7))
+
+            execution = await collect.start(7)
+            await client.send("paid", 120, key="order-7")
+            print(await execution.result)  # 120
+            ```
+
         Args:
             name: the name passed to `client.send`.
             type: the type of the value. Default: any JSON value.
@@ -371,6 +472,17 @@ class Context(ContextRequests):
     async def wait_for_call(self, name: str, type: Any = Any, *, timeout: float | timedelta | None = None) -> Call[Any]:
         """Wait for the oldest call of this name that the run has not read. A waiting run needs no process.
 
+        Example:
+            ```python
+            @workflow
+            async def quote(ctx: Context) -> None:
+                call = await ctx.wait_for_call("price", int)
+                call.reply(call.value * 12)
+
+            execution = await quote.start()
+            print(await execution.call("price", 3))  # 36
+            ```
+
         Args:
             name: the name passed to `Execution.call`.
             type: the type of the value. A call that does not fit fails for its caller, and the run waits on.
@@ -384,15 +496,16 @@ class Context(ContextRequests):
     def saga(self) -> Saga:
         """Return a block whose undos run, newest first, after an exception, a graceful cancel or the run's timeout.
 
-        ```python
-        async with ctx.saga() as saga:
-            saga.undo(refund, number)
-            await ctx.step(charge, number)
-            await ctx.step(ship, number)
-        ```
-
         Then the exception continues. If it ends the attempt, a retry executes the whole block again, with new
         idempotency keys. If an undo fails for good, the run asks for attention.
+
+        Example:
+            ```python
+            async with ctx.saga() as saga:
+                saga.undo(refund, 7)  # runs only if the block does not end normally
+                await ctx.step(charge, 7)
+                await ctx.step(ship, 7)
+            ```
 
         Survives a crash: the undos, and how far they have got.
         """
@@ -403,6 +516,16 @@ class Context(ContextRequests):
 
         Each value is copied as it is now. You can add or remove a `publish` while runs wait.
 
+        Example:
+            ```python
+            ctx.publish(stage="charging", order=7)
+            await ctx.step(charge, 7)
+            ctx.publish(stage="shipping")  # `order` stays 7
+            ```
+
+        Args:
+            **values: the names to set, each with a value that has a JSON form.
+
         Raises:
             InvalidValueError: a value has no JSON form.
             LimitExceededError: a value is larger than PAYLOAD_BYTES.
@@ -412,15 +535,20 @@ class Context(ContextRequests):
     def patched(self, name: str) -> bool:
         """Return True if new code may run here, and False if the run already passed this line with the old code.
 
-        Use it to insert a step before steps that unfinished runs have already completed:
-
-        ```python
-        if ctx.patched("check"):
-            await ctx.step(check)
-        ```
+        Use it to insert a step before steps that unfinished runs have already completed.
 
         In a loop, each iteration has its own answer. Later lines with the same name agree with the first one. Delete
         the ``if`` when no runs from before the change are left.
+
+        Example:
+            ```python
+            if ctx.patched("charge-first"):
+                await ctx.step(charge, 7)  # the new step
+            await ctx.step(ship, 7)
+            ```
+
+        Args:
+            name: your name for this change of the code.
 
         Survives a crash: the answer.
         """
@@ -428,30 +556,74 @@ class Context(ContextRequests):
 
     @abstractmethod
     def report_progress(self, current: int, total: int = 0, message: str | None = None) -> None:
-        """Report the progress of the run. A `total` of 0 means unknown.
+        """Report the progress of the run, which `Execution.progress` and the console show.
+
+        Example:
+            ```python
+            for done, order in enumerate([7, 8, 9], start=1):
+                await ctx.step(ship, order)
+                ctx.report_progress(done, 3, f"shipped order {order}")
+            ```
+
+        Args:
+            current: how many items are done.
+            total: how many items there are. Default: 0, which means unknown.
+            message: a text for people, shown with the progress.
 
         Survives a crash: the progress, once the next step or wait is stored.
         """
 
     @abstractmethod
     def log(self, message: str, /, **fields: Any) -> None:
-        """Add a line to the run's log. Lines of replayed code are not repeated."""
+        """Add a line to the run's log. Lines of replayed code are not repeated.
+
+        Example:
+            ```python
+            payment = await ctx.step(charge, 7)
+            ctx.log("charged the customer", order=7, payment=payment)
+            await ctx.step(ship, 7)
+            ```
+
+        Args:
+            message: the text of the line.
+            **fields: named values to store with the line.
+        """
 
     @abstractmethod
     def now(self) -> datetime:
-        """The current time in UTC; the same on replay."""
+        """Return the current time in UTC. A replay gets the same time.
+
+        Example:
+            ```python
+            started_at = ctx.now()
+            await ctx.sleep(timedelta(days=2))
+            print((ctx.now() - started_at).days)  # 2
+            ```
+        """
 
     @abstractmethod
     def uuid(self) -> UUID:
-        """A random UUID; the same on replay."""
+        """Return a random UUID. A replay gets the same one."""
 
     @abstractmethod
     def random(self) -> float:
-        """A random number from 0 to 1, excluding 1; the same on replay."""
+        """Return a random number from 0 to 1, excluding 1. A replay gets the same one."""
 
 
 def current_context() -> Context:
     """Return the context of the workflow that calls this function. It also works in code run by `ctx.host`.
+
+    Example:
+        ```python
+        @workflow
+        async def fulfill(ctx: Context) -> str:
+            return await ship_order(7)
+
+        async def ship_order(order: int) -> str:
+            return await current_context().step(ship, order)
+
+        print(osprotocol.run(fulfill))  # parcel 7
+        ```
 
     Raises:
         NoClientError: no workflow is running here, or the code belongs to a step.
@@ -468,6 +640,15 @@ def current_context() -> Context:
 
 def current_step() -> CurrentStep:
     """Return the running step. Call it in the code of a step.
+
+    Example:
+        ```python
+        @task(retry=3)
+        def pay(order: int) -> str:
+            return f"attempt {current_step().attempt} of {current_step().name}"
+
+        print(osprotocol.run(pay, 7))  # attempt 1 of pay
+        ```
 
     Raises:
         NoClientError: no step is running here.

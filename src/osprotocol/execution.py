@@ -195,6 +195,13 @@ class Execution(ExecutionRequests, Generic[R_co]):
 
         Cancelling a task that awaits the result does not cancel the run.
 
+        Example:
+            ```python
+            execution = await checkout.start(7)
+            parcel = await execution.result
+            print(parcel)  # parcel 7
+            ```
+
         Raises:
             RunFailedError: the run failed.
             RunTimedOutError: the run failed because it timed out. A subclass of `RunFailedError`.
@@ -207,6 +214,19 @@ class Execution(ExecutionRequests, Generic[R_co]):
     async def send(self, name: str, value: Any = None, *, id: str | None = None, by: str | None = None) -> bool:
         """Send a message to this run. Returns True if the run was waiting for it. See `Client.send`.
 
+        Example:
+            ```python
+            execution = await chat.start()
+            await execution.send("text", "Hello")
+            print(await execution.result)  # You said: Hello
+            ```
+
+        Args:
+            name: the name that the run passes to `Context.wait_for_message`.
+            value: a JSON value, or a value that pydantic can convert to JSON.
+            id: your own id, for deduplication. Messages with the same name and id count only once.
+            by: the sender. Default: `Client.person`.
+
         Raises:
             InvalidTransitionError: the run has ended.
             InvalidAnswerError: the run is waiting for this message, but the value does not fit its type.
@@ -217,6 +237,13 @@ class Execution(ExecutionRequests, Generic[R_co]):
         self, name: str, value: Any = None, *, timeout: float | timedelta | None = None, id: str | None = None
     ) -> Any:
         """Call the run, and return its reply once that is durable. The run reads it with `Context.wait_for_call`.
+
+        Example:
+            ```python
+            execution = await cart.start()
+            items = await execution.call("add", "tea", timeout=10)
+            print(items)  # ['tea']
+            ```
 
         Args:
             name: name of the call.
@@ -232,7 +259,15 @@ class Execution(ExecutionRequests, Generic[R_co]):
         return Codec[Any](Any, "reply").load(reply)
 
     async def state(self) -> dict[str, Any]:
-        """Return what the run has set with `Context.publish`. This needs no worker, and works after the run's end."""
+        """Return what the run has set with `Context.publish`. This needs no worker, and works after the run's end.
+
+        Example:
+            ```python
+            execution = await client.get(run_id)
+            state = await execution.state()
+            print(state)  # {'stage': 'review'}
+            ```
+        """
         return Codec[dict[str, Any]](Any, "state").load(await self._engine.state(self.id))
 
     async def refresh(self) -> Execution[R_co]:
@@ -242,6 +277,13 @@ class Execution(ExecutionRequests, Generic[R_co]):
 
     async def wait(self, timeout: float | timedelta | None = None) -> RunStatus:
         """Wait until the run ends, and return its status.
+
+        Example:
+            ```python
+            execution = await checkout.start(7)
+            status = await execution.wait(timeout=timedelta(minutes=5))
+            print(status)  # completed
+            ```
 
         Args:
             timeout: seconds, or a timedelta, after which this returns the current status. Default: no limit.
@@ -323,17 +365,49 @@ class Execution(ExecutionRequests, Generic[R_co]):
         return b"".join([part async for part in self._engine.read_value(self.id, digest)])
 
     async def steps(self) -> list[StepRecord]:
-        """List the steps, sleeps, requests and child runs of the run in the order in which they started."""
+        """List the steps, sleeps, requests and child runs of the run in the order in which they started.
+
+        Example:
+            ```python
+            execution = await checkout.start(7)
+            await execution.wait()
+            for step in await execution.steps():
+                print(step.name, step.status)  # charge completed, then ship completed
+            ```
+        """
         return [await self._engine.whole(step) for step in await self._engine.steps(self.id)]
 
     async def read_logs(self, after: int = 0, limit: int = limits.PAGE_SIZE) -> list[LogLine]:
-        """Return log lines with a number above `after`, oldest first."""
+        """Return log lines with a number above `after`, oldest first.
+
+        Example:
+            ```python
+            execution = await checkout.start(7)
+            await execution.wait()
+            lines = await execution.read_logs()
+            print("charging" in [line.message for line in lines])  # True
+            ```
+
+        Args:
+            after: the `number` of the last line that you have. Default: read from the start.
+            limit: the most lines to return. Default: `PAGE_SIZE`, which is 200.
+        """
         return await self._engine.logs(self.id, after, limit)
 
     async def events(self, after: int = 0) -> AsyncIterator[Event]:
         """Yield the events with a number above `after`, then new ones until the run ends.
 
         After each event, the properties of this handle are at least as new as the event.
+
+        Example:
+            ```python
+            execution = await checkout.start(7)
+            async for event in execution.events():
+                print(event.type)  # run.started, then ..., then run.completed
+            ```
+
+        Args:
+            after: the `number` of the last event that you have. Default: read from the start.
         """
         found = cast("AsyncGenerator[Event]", self._engine.events(self.id, after))
         async with contextlib.aclosing(found):
@@ -356,6 +430,14 @@ class Execution(ExecutionRequests, Generic[R_co]):
 
     async def stream(self, after: str | None = None) -> AsyncIterator[StreamItem]:
         """Yield the run's parts, requests and their outcomes, published state and end, in order.
+
+        Example:
+            ```python
+            execution = await write_poem.start()
+            async for item in execution.stream():
+                if item.kind == "part":
+                    print(item.data)  # Roses are red
+            ```
 
         Survives a crash: every item and its cursor; parts only with ``@workflow(keep_stream=True)``.
 
@@ -386,6 +468,13 @@ class Execution(ExecutionRequests, Generic[R_co]):
         Once the running steps have finished, sleeps, retry delays and the run's timeout stop counting, unless the
         timeout has ``clock="wall"``. Open requests still escalate and expire on time, and can still be answered.
 
+        Example:
+            ```python
+            execution = await client.get(run_id)
+            await execution.pause("checking the facts")
+            await execution.resume()
+            ```
+
         Args:
             reason: recorded with the pause.
             by: who pauses. Default: `Client.person`.
@@ -400,6 +489,16 @@ class Execution(ExecutionRequests, Generic[R_co]):
     async def resume(self, *, by: str | None = None) -> None:
         """Resume a paused run. Open requests stay open.
 
+        Example:
+            ```python
+            execution = await client.get(run_id)
+            await execution.pause()
+            await execution.resume(by="ann")
+            ```
+
+        Args:
+            by: who resumes. Default: `Client.person`.
+
         Raises:
             InvalidTransitionError: the run is not paused.
         """
@@ -408,7 +507,12 @@ class Execution(ExecutionRequests, Generic[R_co]):
     async def retry_now(self, *, by: str | None = None) -> None:
         """Skip the delay before the next try of the run, or of each of its steps that is retrying.
 
-        It adds no try, and shortens no sleep. For a run that has failed, use `retry`. Survives a crash: yes.
+        It adds no try, and shortens no sleep. For a run that has failed, use `retry`.
+
+        Args:
+            by: who skips the delay. Default: `Client.person`.
+
+        Survives a crash: that the delay was skipped.
 
         Raises:
             InvalidTransitionError: the run is not retrying, or is paused.
@@ -419,6 +523,13 @@ class Execution(ExecutionRequests, Generic[R_co]):
         self, reason: str | None = None, *, by: str | None = None, graceful: bool | None = None
     ) -> Literal["cancelled", "cancelling"]:
         """Cancel the run. Returns `cancelled`, or `cancelling` while its cleanup code is running.
+
+        Example:
+            ```python
+            execution = await client.get(run_id)
+            await execution.cancel("no longer needed")
+            print(await execution.wait())  # cancelled
+            ```
 
         Args:
             reason: recorded with the run. Overrides `Cancel.reason`.
@@ -443,6 +554,13 @@ class Execution(ExecutionRequests, Generic[R_co]):
         Approvals are kept too, except in a second retry, which requests them again like `fork`.
         It keeps its options, but takes a longer timeout from the deployed decorator, unless its start set one.
 
+        Example:
+            ```python
+            failed = await client.get(failed_run_id)
+            execution = await failed.retry()
+            print(await execution.result)  # tea restocked
+            ```
+
         Args:
             again: retry the run even if it already has a `successor` from an earlier retry or fork.
             by: who retries. Default: `Client.person`.
@@ -458,6 +576,14 @@ class Execution(ExecutionRequests, Generic[R_co]):
 
         The new run requests the kept approvals again, unless one vote was enough and `by` may cast it. Kept steps
         that follow these approvals do not run again. Its options and timeout are those that a `retry` gets.
+
+        Example:
+            ```python
+            original = await checkout.start(7)
+            await original.wait()
+            execution = await original.fork(after_step="charge")  # ships again, but does not charge again
+            print(await execution.result)  # parcel 7
+            ```
 
         Args:
             after_step: key or unique name of the last step to keep. Default: keep only the input.
@@ -491,6 +617,16 @@ class Execution(ExecutionRequests, Generic[R_co]):
 
         `ask` is cancelled if another person answers first or the request expires. It is called again if the answer
         was rejected; `request.message` says why.
+
+        Example:
+            ```python
+            async def ask(request: Request) -> None:
+                print(request.prompt)  # Publish Tokyo?
+                await request.approve(by="ann")
+
+            execution = await publish.start("Tokyo")
+            print(await execution.attend(ask))  # completed
+            ```
 
         Args:
             ask: an async function, or a function that returns an awaitable. If it raises an exception, `attend` ends

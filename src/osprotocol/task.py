@@ -115,6 +115,17 @@ class Task(Workflow[P, R], Generic[P, R, C]):
     def delay(self, /, *args: P.args, **kwargs: P.kwargs) -> BlockingExecution[R]:
         """Start a run and return its handle, for code without an event loop: ``blocking().start(task, ...)``.
 
+        Example:
+            ```python
+            run = send_receipt.delay(7)
+            print(run.result())  # receipt 7
+            send_receipt.with_options(start_at=timedelta(hours=1)).delay(8)
+            ```
+
+        Args:
+            *args: the arguments of the task's function.
+            **kwargs: its keyword arguments.
+
         Survives a crash: the run, once this returns. In a Django ``atomic()`` block: once the block has ended.
         """
         handle: BlockingExecution[R] = Task._blocking().start(self, *args, **kwargs)
@@ -180,11 +191,59 @@ def task(function: Any = None, /, **settings: Any) -> Any:
 
     Start it like any workflow. A direct call executes the function at once, without a run.
 
+    Example:
+        ```python
+        @task(retry=3, timeout=60)
+        def resize(path: str, width: int = 640) -> str:
+            return f"{path} at {width} px"
+
+        execution = await resize.start("cat.png", width=320)
+        print(await execution.result)  # cat.png at 320 px
+        ```
+
     Args:
         function: the function, if the decorator has no parentheses.
-        **settings: the options of `step`, such as `retry` and `timeout`, which apply to each attempt of the function;
-            and the other options of `workflow`, such as `name`, `title`, `queue`, `keep`, `schedule` and `limit`.
-            `limit` counts the task's runs. `step_limit` is the `limit` of its step, and counts each try.
+        **settings: the keyword arguments below. Those from `retry` to `step_limit` apply to the task's only step, and
+            the others to its runs.
+
+    Keyword Args:
+        name: the name of the task in the database. Default: the function's name.
+        retry: the number of retries after the first attempt, or a `Retry`. Default: no retries.
+        timeout: the time limit of each attempt: seconds, a timedelta or a `Timeout`. Default: no limit.
+        idle_timeout: seconds, or a timedelta. An attempt also times out when it has neither saved a checkpoint nor
+            reported progress for this long. Default: no limit.
+        raises: a tuple of exception types that `ctx.step` raises unchanged, instead of as `StepFailedError`.
+        at_most_once: if a crash, a timeout or a cancel cuts the step off, a person decides whether it runs again. Not
+            allowed with retries. Default: False.
+        codec: a `StepCodec`, for results that pydantic cannot restore.
+        process: run the step in a separate process, which can use another core and is killed on a timeout or a
+            cancellation. Default: False.
+        transaction: a SQLAlchemy session factory or the alias of a Django database. The step runs in one transaction
+            there, and its rows are written exactly once.
+        ignore_changes: a tuple of parameter names. If a deploy changes, adds or removes these arguments of a completed
+            call, the call with the new value is skipped, and the old result stays. Unless that is harmless, as for a
+            reworded text, use `Context.patched`.
+        step_limit: a `Limit` on how many tries of the function execute at once, or begin within a period, across all
+            workers.
+        version: a string that is stored with each run. Default: none.
+        title: a template that describes each run to people, such as ``"Refund {order.amount} EUR"``.
+        strict: raise an error instead of a warning if storing a value would lose part of it. Default: False.
+        queue: only workers of this queue execute its runs. Default: ``default``.
+        expires: seconds, or a timedelta. A run that has not begun this long after its start is cancelled. Default:
+            never.
+        keep: seconds, or a timedelta. Workers delete each run, with its child runs, this long after its end.
+        keep_stream: keep what steps send for as long as the run, for `Execution.stream`. Default: False.
+        schedule: when to start runs: a five-field cron expression, a name such as ``@daily``, or a timedelta.
+        zone: the time zone of the schedule, such as ``"Europe/Berlin"``. Default: UTC.
+        options: the default options of its runs as one `RunOptions` or dict. The other arguments override it.
+        cancel: a `Cancel`: how long the cleanup of a cancelled run may take, and callbacks.
+        labels: names and values to find its runs by, as in ``client.runs(label=...)``.
+        limit: a `Limit` on how many of its runs are unfinished at once, or start within a period.
+        head_start: seconds, or a timedelta. Each run is queued as if it had waited that much longer. Default: 0.
+        budget: a `Budget`: what each run may spend before it asks a person.
+        on_status_change: called with each new `RunStatus` of a run.
+        on_complete: called with the result when a run has completed.
+        on_failed: called with the error when a run has failed.
 
     Survives a crash: the run. A function that was interrupted runs again, unless it has `at_most_once`.
 

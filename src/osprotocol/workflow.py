@@ -130,6 +130,19 @@ def step(function: Any = None, /, **options: Any) -> Any:
     In a workflow, call it with ``await ctx.step(function, ...)``. Everywhere else, it is a normal function. A function
     without ``async`` runs in a thread.
 
+    Example:
+        ```python
+        @step(retry=3, timeout=30)
+        def reserve(item: str) -> str:
+            return f"{item} reserved"
+
+        @workflow
+        async def buy(ctx: Context, item: str) -> str:
+            return await ctx.step(reserve, item)
+
+        print(osprotocol.run(buy, "tea"))  # tea reserved
+        ```
+
     Args:
         function: the function, if the decorator has no parentheses.
         **options: the keyword arguments below.
@@ -137,23 +150,23 @@ def step(function: Any = None, /, **options: Any) -> Any:
     Keyword Args:
         name: the name of the step in the journal. Default: the function's name.
         title: a template that describes each call to people, such as ``"load {path}"``.
-        retry: the number of retries, or a `Retry`.
-        timeout: the time limit of each attempt: seconds, a timedelta or a `Timeout`.
-        idle_timeout: an attempt also times out when it has neither saved a checkpoint nor reported progress for this
-            long: seconds or a timedelta.
+        retry: the number of retries after the first attempt, or a `Retry`. Default: no retries.
+        timeout: the time limit of each attempt: seconds, a timedelta or a `Timeout`. Default: no limit.
+        idle_timeout: seconds, or a timedelta. An attempt also times out when it has neither saved a checkpoint nor
+            reported progress for this long. Default: no limit.
         raises: a tuple of exception types that `ctx.step` raises unchanged, instead of as `StepFailedError`.
-        at_most_once: if a crash, a timeout or a cancel cuts the step off, a person decides whether it runs again.
-            Not allowed with retries.
+        at_most_once: if a crash, a timeout or a cancel cuts the step off, a person decides whether it runs again. Not
+            allowed with retries. Default: False.
         codec: a `StepCodec`, for results that pydantic cannot restore.
         process: run the step in a separate process, which can use another core and is killed on a timeout or a
-            cancellation.
+            cancellation. Default: False.
         transaction: a SQLAlchemy session factory or the alias of a Django database. The step runs in one transaction
             there, and its rows are written exactly once.
         ignore_changes: a tuple of parameter names. If a deploy changes, adds or removes these arguments of a completed
             call, the call with the new value is skipped, and the old result stays. Unless that is harmless, as for a
             reworded text, use `Context.patched`.
-        limit: a `Limit` on how many tries execute at once, or begin within a period, across all workers. The wait
-            for it counts for the run's timeout, and not for the step's.
+        limit: a `Limit` on how many tries execute at once, or begin within a period, across all workers. The wait for
+            it counts for the run's timeout, and not for the step's.
 
     Survives a crash: the result, the number of retries and the delay before the next retry.
 
@@ -273,10 +286,10 @@ class Workflow(Generic[P, R]):
     _has_old_forms: ClassVar[bool] = True
     """Whether it may be started in the forms of the first release."""
     _first_argument: ClassVar[int] = 1
+    """How many parameters of its function come before those of the input: the context, which a task lacks."""
     _is_task = False
-    _step: StepDefinition | None = None
-    _pool: str | None = None  # of a task's step
-    """How many parameters of its function come before those of the input."""
+    _step: StepDefinition | None = None  # only a task has one
+    _pool: str | None = None  # where a task's step executes: "threads", "processes", or None for the event loop
 
     def __init__(
         self,
@@ -385,8 +398,19 @@ class Workflow(Generic[P, R]):
     def create_run(self, /, *args: P.args, **kwargs: P.kwargs) -> Run[R]:
         """Create a run without starting it. Start it with ``await run.start()``.
 
-        The arguments are those of the workflow. For options, write ``workflow.with_options(options).create_run(...)``.
-        A workflow without parameters takes its options here too, as a dict or as `RunOptions`.
+        For options, write ``workflow.with_options(options).create_run(...)``. A workflow without parameters takes its
+        options here too, as a dict or as `RunOptions`.
+
+        Example:
+            ```python
+            run = checkout.create_run(7)  # nothing is stored yet
+            execution = await run.start()
+            print(await execution.result)  # parcel 7
+            ```
+
+        Args:
+            *args: the arguments of the workflow, without the context.
+            **kwargs: its keyword arguments.
 
         Raises:
             InvalidValueError: the arguments do not fit the parameters of the workflow.
@@ -399,6 +423,17 @@ class Workflow(Generic[P, R]):
 
     async def start(self, /, *args: P.args, **kwargs: P.kwargs) -> Execution[R]:
         """Start a run with these arguments, and return its handle. Uses the connected client.
+
+        Example:
+            ```python
+            execution = await checkout.start(order=7)  # returns once the run is stored
+            parcel = await execution.result
+            print(parcel)  # parcel 7
+            ```
+
+        Args:
+            *args: the arguments of the workflow, without the context.
+            **kwargs: its keyword arguments. Options of the run go to `with_options` instead.
 
         Survives a crash: the run, once this returns.
 
@@ -433,6 +468,14 @@ class Workflow(Generic[P, R]):
     ) -> Self:
         """Return a copy of the workflow with different options for its runs. Options that you omit do not change.
 
+        Example:
+            ```python
+            once = checkout.with_options(key="order-7", retry=3, labels={"customer": "acme"})
+            first = await once.start(7)
+            second = await once.start(7)
+            print(first.id == second.id)  # True
+            ```
+
         Args:
             options: all options as one object or dict. The other arguments override it.
             key: the idempotency key. Starting again with the same key and arguments returns the same run; with
@@ -442,11 +485,11 @@ class Workflow(Generic[P, R]):
             queue: only workers of this queue execute the run, whatever the queue of the workflow.
             timeout: time limit of each attempt: seconds, a timedelta or a `Timeout`.
             retry: the number of retries, or a `Retry`.
-            cancel: options for the cancellation, such as cleanup time and callbacks.
+            cancel: a `Cancel`: how long the cleanup of a cancelled run may take, and callbacks.
             labels: names and values to find the run by.
-            limit: a concurrency limit, a rate limit, or both.
+            limit: a `Limit` on concurrent runs, on their rate, or on both.
             head_start: seconds, or a timedelta. The run is queued as if it had waited that much longer.
-            budget: what the run may spend before it asks a person.
+            budget: a `Budget`: what the run may spend before it asks a person.
             connection: a psycopg, SQLAlchemy or Django connection to the PostgreSQL database of the runs. The run is
                 created in the connection's current transaction, and exists once you commit.
             by: who starts the run, such as your application's user: one name or several. ``four_eyes`` excludes them.
@@ -543,22 +586,46 @@ def workflow(function: Any = None, /, **settings: Any) -> Any:
 
     The other parameters can have any type that pydantic supports.
 
+    Example:
+        ```python
+        @workflow(retry=2, title="Order {order}")
+        async def fulfill(ctx: Context, order: int) -> str:
+            await ctx.step(charge, order)
+            await ctx.sleep(timedelta(days=1))
+            return await ctx.step(ship, order)
+
+        execution = await fulfill.start(7)
+        print(await execution.result)  # parcel 7
+        ```
+
     Args:
         function: the function, if the decorator has no parentheses.
-        **settings: the keyword arguments below, and default options for its runs: those of `Workflow.with_options`,
-            except `key`, `start_at`, `connection` and `by`.
+        **settings: the keyword arguments below. `Workflow.with_options` overrides the options for single runs.
 
     Keyword Args:
         name: the name of the workflow in the database. Default: the function's name.
-        version: a string that is stored with each run.
+        version: a string that is stored with each run. Default: none.
         title: a template that describes each run to people, such as ``"Refund {order.amount} EUR"``.
         strict: raise an error instead of a warning if the workflow awaits anything other than a context operation, or
-            if storing a value would lose part of it.
+            if storing a value would lose part of it. Default: False.
         queue: only workers of this queue execute its runs. Default: ``default``.
+        expires: seconds, or a timedelta. A run that has not begun this long after its start is cancelled. Default:
+            never.
         keep: seconds, or a timedelta. Workers delete each run, with its child runs, this long after its end.
-        keep_stream: keep what steps send for as long as the run, for `Execution.stream`.
+        keep_stream: keep what steps send for as long as the run, for `Execution.stream`. Default: False.
         schedule: when to start runs: a five-field cron expression, a name such as ``@daily``, or a timedelta.
-        zone: the time zone of the schedule. Default: UTC.
+        zone: the time zone of the schedule, such as ``"Europe/Berlin"``. Default: UTC.
+        options: the default options of its runs as one `RunOptions` or dict. The other arguments override it.
+        timeout: the time limit of each attempt of a run: seconds, a timedelta or a `Timeout`. Default: no limit.
+        retry: how often a failed run is retried: a number, or a `Retry`. Default: no retries.
+        cancel: a `Cancel`: how long the cleanup of a cancelled run may take, and callbacks.
+        labels: names and values to find its runs by, as in ``client.runs(label=...)``.
+        limit: a `Limit` on how many of its runs are unfinished at once, or start within a period.
+        head_start: seconds, or a timedelta. Each run is queued as if it had waited that much longer. Default: 0.
+        budget: a `Budget`: what each run may spend before it asks a person.
+        on_status_change: called with each new `RunStatus` of a run.
+        on_complete: called with the result when a run has completed.
+        on_failed: called with the error when a run has failed.
 
     Raises:
         InvalidOptionError: an option is unknown or not valid.

@@ -2,7 +2,7 @@
 
 An example is a fenced Python block under ``Example:``. It may use ``await`` at the top level, and these names:
 
-- everything in `osprotocol.__all__`, `osprotocol` itself, and `UTC`, `datetime` and `timedelta`;
+- everything in `osprotocol.__all__`, `osprotocol` itself, `asyncio`, and `timedelta`;
 - the steps and workflows of `sample_application.py`;
 - `client`, a connected client with virtual time;
 - `run_id`, a run of `publish` that waits for its approval, and `input_run_id`, a run of `choose_title` that waits for
@@ -22,7 +22,7 @@ import re
 import sys
 import textwrap
 from collections import defaultdict
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from pathlib import Path
 from types import ModuleType
 from unittest.mock import patch
@@ -113,7 +113,7 @@ def _own_module(path):
     module = ModuleType(path.stem)
     namespace = vars(module)
     namespace.update({name: getattr(osprotocol, name) for name in osprotocol.__all__})
-    namespace.update(__file__=str(path), osprotocol=osprotocol, UTC=UTC, datetime=datetime, timedelta=timedelta)
+    namespace.update(__file__=str(path), osprotocol=osprotocol, asyncio=asyncio, timedelta=timedelta)
     with contextlib.ExitStack() as stack:
         for registry in (known_workflows(), hooks.start_hooks, hooks.step_hooks, lifespans.factory_by_name):
             stack.enter_context(patch.dict(registry, clear=True))

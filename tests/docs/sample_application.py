@@ -37,7 +37,7 @@ async def checkout(ctx: Context, order: int) -> str:
 async def publish(ctx: Context, topic: str) -> str:
     """Waits for an approval."""
     ctx.publish(stage="review")
-    approval = await ctx.wait_for_approval(f"Publish {topic}?")
+    approval = await ctx.wait_for_approval(f"Publish {topic}?", approvers=["ann"])
     return "published" if approval.approved else "rejected"
 
 

@@ -5,6 +5,7 @@
 
 import ast
 import inspect
+import re
 from operator import attrgetter
 from typing import get_overloads
 
@@ -17,9 +18,31 @@ from osprotocol.server.app import api
 from tests.docs.docstrings import arguments_in, check_example, example_in
 from tests.files import ROOT, own_files
 
+
+def members(owner, names):
+    return [f"{owner}.{name}" for name in names.split()]
+
+
 MAIN_CALLS = [
+    *("workflow", "step", "task", "lifespan", "on_start", "around_step"),
+    *("connect", "run", "blocking", "start", "current_context", "current_step"),
+    *("Step.with_options", "Task.delay", "Run.start", "Saga.undo", "CurrentStep.save_checkpoint"),
+    *members("Workflow", "start create_run with_options"),
+    *members("Context", "step sleep gather map first run start continue_with host saga publish patched log now"),
+    *members("Context", "report_progress wait_for_approval wait_for_input wait_for_message wait_for_call"),
+    *members("Execution", "result wait send call state steps read_logs events stream pause resume cancel retry fork"),
+    *members("Execution", "approve reject respond delegate attend wait_for_approval"),
+    *members("Client", "start create_run start_many get runs requests send schedule cancel_many retry_many"),
+    *members("Client", "pause_queue prune failures"),
     *("RunOptions", "Retry", "RetryLater", "Timeout", "Cancel", "Limit", "Budget", "ApprovalConfig"),
 ]
+METHODS = [
+    f"{owner}.{name}"
+    for owner in ("Client", "Context", "CurrentStep", "Execution")
+    for name, method in inspect.getmembers(getattr(osprotocol, owner), inspect.isfunction)
+    if not name.startswith("_") and method.__module__ != "osprotocol._compat"
+]
+ALL_CALLS = sorted({*MAIN_CALLS, *METHODS})
 
 
 def docstrings_with_examples():
@@ -48,6 +71,15 @@ def hovered(name):
     return getattr(target, "fget", target), inspect.getdoc(target)
 
 
+def parameters_of(function):
+    """Return the names of a function's parameters, and the keywords by which its overloads spell out ``**options``."""
+    names = set(inspect.signature(function).parameters) - {"self"}
+    for overload in get_overloads(function):
+        parameters = inspect.signature(overload).parameters.values()
+        names |= {parameter.name for parameter in parameters if parameter.kind is parameter.KEYWORD_ONLY}
+    return names
+
+
 @pytest.mark.parametrize("docstring", EXAMPLES)
 def test_an_example_is_short_and_does_what_it_shows(docstring, tmp_path):
     code = example_in(docstring)
@@ -63,21 +95,25 @@ def test_a_main_call_has_a_tested_example_that_uses_it(name):
     assert name.rpartition(".")[2] in example_in(docstring)
 
 
-@pytest.mark.parametrize("name", MAIN_CALLS)
-def test_a_main_call_explains_exactly_its_arguments(name):
+@pytest.mark.parametrize("name", ALL_CALLS)
+def test_a_call_explains_exactly_its_arguments(name):
     function, docstring = hovered(name)
-    forms = (function, *get_overloads(function))  # an overload may say what `**options` stands for
-    assert arguments_in(docstring) == {name for form in forms for name in inspect.signature(form).parameters} - {"self"}
+    assert arguments_in(docstring) == parameters_of(function)
 
 
-@pytest.mark.parametrize("name", MAIN_CALLS)
-def test_no_overload_hides_the_docstring_of_a_main_call(name):
+@pytest.mark.parametrize("name", ALL_CALLS)
+def test_no_overload_hides_the_docstring_of_a_call(name):
     """An editor shows the docstring of the matching overload, and that of the implementation only if it has none."""
     function, _ = hovered(name)
     assert not any(overload.__doc__ for overload in get_overloads(function))
 
 
-@pytest.mark.slow
+def test_the_blocking_client_has_the_docstrings_without_their_async_parts():
+    stub = (ROOT / "src" / "osprotocol" / "_blocking" / "mirrors.pyi").read_text(encoding="utf-8")
+    assert "Cancel the run." in stub
+    assert not re.search(r"\b(await|async)\b", stub.partition("\n")[2], re.IGNORECASE)
+
+
 def test_no_example_is_in_the_description_of_the_http_api():
     """Pydantic copies the docstring of a class into its schema, so the example belongs to `__init__`."""
     assert b"```python" not in to_json(api().openapi())

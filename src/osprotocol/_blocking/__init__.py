@@ -28,6 +28,13 @@ def blocking(*, detached: bool = False) -> BlockingClient:
     Otherwise it goes to the default database or server of `connect`, and a separate worker must execute the runs.
     Threads, greenlets and forked processes can share it, and you do not need to close it.
 
+    Example:
+        ```python
+        runs = osprotocol.blocking()
+        run = runs.start(checkout, 7)
+        print(run.result())  # parcel 7
+        ```
+
     Args:
         detached: use a connection of its own to the same runs. Its starts are stored at once, even in Django's
             ``atomic()`` or on the event loop of the connected client.
@@ -46,6 +53,18 @@ def _shared_client(detached: bool) -> BlockingClient:
 
 def start(workflow: Workflow[P, Any], /, *args: P.args, **kwargs: P.kwargs) -> str:
     """Start a workflow and return the run's id, for code without an event loop: ``blocking().start(...).id``.
+
+    Example:
+        ```python
+        run_id = osprotocol.start(checkout, 7)
+        run = osprotocol.blocking().get(run_id)  # later, or in another process
+        print(run.result())  # parcel 7
+        ```
+
+    Args:
+        workflow: a workflow or task. For options, pass ``workflow.with_options(...)``.
+        *args: the arguments of the workflow, without the context.
+        **kwargs: its keyword arguments.
 
     Survives a crash: the run, once this returns. In a Django ``atomic()`` block: once the block has ended.
     """

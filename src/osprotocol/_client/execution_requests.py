@@ -51,6 +51,13 @@ class ExecutionRequests:
     ) -> Request:
         """Approve a request of this run, and return the updated request. A graph's ``interrupt()`` returns True.
 
+        Example:
+            ```python
+            execution = await client.get(run_id)
+            await execution.approve("looks right", by="ann")
+            print(await execution.result)  # published
+            ```
+
         Args:
             reason: recorded with the vote.
             value: approve this instead of the payload. Possible if the approval was requested with ``edit=``. Earlier
@@ -81,7 +88,24 @@ class ExecutionRequests:
         by: str | None = None,
         seen: str | None = None,
     ) -> Request:
-        """Reject a request of this run. A graph's ``interrupt()`` returns False. See `approve`."""
+        """Reject a request of this run, and return the updated request. A graph's ``interrupt()`` returns False.
+
+        It raises the same errors as `approve`.
+
+        Example:
+            ```python
+            execution = await client.get(run_id)
+            await execution.reject("the facts are wrong", by="ann")
+            print(await execution.result)  # rejected
+            ```
+
+        Args:
+            reason: recorded with the vote.
+            request_id: the request. Default: the only open approval of the run, or else its only open interrupt.
+            by: who votes. Default: `Client.person`. Each person has one vote.
+            seen: `request.seen` of the request that the person saw. If the request has changed, this raises
+                `StaleRequestError`.
+        """
         return await self._responder.vote(False, reason, request_id, by, seen)
 
     async def respond(
@@ -89,11 +113,19 @@ class ExecutionRequests:
     ) -> Request:
         """Answer an input or attention request with a JSON value, or a value that pydantic can convert to JSON.
 
+        Example:
+            ```python
+            execution = await client.get(input_run_id)
+            await execution.respond("A week in Tokyo")
+            print(await execution.result)  # A week in Tokyo
+            ```
+
         Args:
             value: the answer.
             request_id: the request. Default: the only open input or attention request of the run.
             by: who answers. Default: `Client.person`.
-            seen: as in `approve`.
+            seen: `request.seen` of the request that the person saw. If the request has changed, this raises
+                `StaleRequestError`.
 
         Survives a crash: the answer.
 
@@ -113,6 +145,13 @@ class ExecutionRequests:
         """Let another person answer a request of this run on your behalf, and return the updated request.
 
         You can still answer it yourself until that person does.
+
+        Example:
+            ```python
+            execution = await client.get(run_id)
+            await execution.delegate("bob", "on vacation", by="ann")
+            await execution.approve(by="bob")
+            ```
 
         Args:
             to: name of that person.
@@ -187,22 +226,30 @@ class ExecutionRequests:
     ) -> Approval:
         """Add a gate to the run: it stops before its next step until people approve. Returns the decision.
 
+        Example:
+            ```python
+            execution = await checkout.with_options(start_at=timedelta(days=1)).start(7)
+            approval = await execution.wait_for_approval("Ship to this address?", timeout=timedelta(hours=4))
+            print(approval.outcome)  # expired
+            ```
+
         Args:
-            message: the question.
+            message: the question. Default: ``Continue?``.
             payload: data for the decision. Must be JSON, and can hold a `File` or a `Link` anywhere.
             edit: type of the payload, or its JSON Schema. Approvers may then change the payload, and `approval.value`
                 is what they approved.
             approvers: names of the people who may vote, or of groups: ``@finance`` is the group ``finance``. Default:
                 everyone who may answer requests.
             required: how many people must approve. Default: 1.
-            four_eyes: as in `Context.wait_for_approval`.
-            not_by: as in `Context.wait_for_approval`.
-            remind: as in `Context.wait_for_approval`.
-            escalate: as in `Context.wait_for_approval`.
-            escalate_to: as in `Context.wait_for_approval`.
+            four_eyes: True excludes the people who started, retried or forked the run.
+            not_by: names of additional people who may not vote, for example ``[first.approved_by]``.
+            remind: seconds, or a timedelta, after which people who have not voted get another notification. This
+                repeats until the request closes. Default: never.
+            escalate: seconds, or a timedelta, after which the people in `escalate_to` may vote as well. Default: never.
+            escalate_to: names of the people or groups to escalate to.
             timeout: seconds, or a timedelta, until the request expires. Default: never.
-            config: all of these options and more, as an object or a dict. The other arguments override it.
-            on_reject: ``cancel`` the run after a rejection or expiry, or ``continue``.
+            config: all of these options and more, as an `ApprovalConfig` or a dict. The other arguments override it.
+            on_reject: after a rejection or an expiry, ``cancel`` the run (the default), or let it ``continue``.
 
         Survives a crash: the request, its votes and the decision.
 

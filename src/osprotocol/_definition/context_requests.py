@@ -82,6 +82,13 @@ class ContextRequests(ABC):
         approval reads ``.approved``, ``.outcome`` or ``.require`` further down. To ignore the verdict on purpose,
         assign the result: ``_ = await ctx.wait_for_approval(...)``.
 
+        Example:
+            ```python
+            approval = await ctx.wait_for_approval("Refund order 7?", approvers=["ann"], timeout=timedelta(days=2))
+            if approval.approved:
+                await ctx.step(refund, 7)
+            ```
+
         Args:
             message: the question.
             payload: data for the decision. Must be JSON, and can hold a `File` or a `Link` anywhere.
@@ -94,7 +101,8 @@ class ContextRequests(ABC):
             not_by: names of additional people who may not vote, for example ``[first.approved_by]``.
             remind: seconds, or a timedelta, after which people who have not voted get another notification. This
                 repeats until the request closes. Default: never.
-            escalate: seconds, or a timedelta, after which the people in `escalate_to` may vote as well.
+            escalate: seconds, or a timedelta, after which the people in `escalate_to` may vote as well. Default:
+                never.
             escalate_to: names of the people or groups to escalate to.
             timeout: seconds, or a timedelta, until the request expires. Default: never.
             config: all of these options and more, as an object or a dict. The other arguments override it.
@@ -148,15 +156,25 @@ class ContextRequests(ABC):
     ) -> Any:
         """Ask a person for a value and wait for it. A waiting run needs no process.
 
+        Example:
+            ```python
+            boxes = await ctx.wait_for_input("How many boxes?", int, timeout=timedelta(hours=4))
+            await ctx.map(ship, range(boxes))
+            print(boxes)  # 3
+            ```
+
         Args:
             prompt: the question.
             type: the type of the value: a class such as ``int`` or ``list[int]``, or a `TypeAdapter` for other types.
+                Default: ``str``.
             approvers: names of the people who may answer, or of groups. Default: everyone who may answer requests.
-            four_eyes: as in `wait_for_approval`.
-            not_by: as in `wait_for_approval`.
-            remind: as in `wait_for_approval`.
-            escalate: as in `wait_for_approval`.
-            escalate_to: as in `wait_for_approval`.
+            four_eyes: True excludes the people who started, retried or forked the run.
+            not_by: names of additional people who may not answer, for example ``[first.approved_by]``.
+            remind: seconds, or a timedelta, after which people who have not answered get another notification. This
+                repeats until the request closes. Default: never.
+            escalate: seconds, or a timedelta, after which the people in `escalate_to` may answer as well. Default:
+                never.
+            escalate_to: names of the people or groups to escalate to.
             timeout: seconds, or a timedelta, until the request expires. Default: never.
 
         Raises:

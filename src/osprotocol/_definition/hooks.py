@@ -28,6 +28,16 @@ def on_start(function: S, /) -> S:
     It is called in the caller's thread, with the `Workflow`. Child runs, and the runs that a run starts, inherit the
     labels. If it raises, nothing is started.
 
+    Example:
+        ```python
+        @on_start
+        def add_tenant(workflow: Workflow) -> dict[str, str]:
+            return {"tenant": "acme"}
+
+        execution = await checkout.start(7)
+        print(execution.snapshot.labels)  # {'tenant': 'acme'}
+        ```
+
     Args:
         function: returns None or a mapping. Values are strings, integers or UUIDs; a label with None is left out.
 
@@ -49,6 +59,16 @@ def around_step(function: A, /) -> A:
     It gets the `CurrentStep`, and runs where the step does: in its thread, its process or its asyncio task. The
     ``yield`` returns the step's result or raises its exception, which the hook cannot suppress. If the hook raises, the
     try fails. The first hook that was defined is the outermost. A replay calls none.
+
+    Example:
+        ```python
+        @around_step
+        def show_result(step: CurrentStep):
+            result = yield
+            print(step.name, result)  # charge payment 7, then ship parcel 7
+
+        osprotocol.run(checkout, 7)
+        ```
 
     Args:
         function: a generator function without ``async`` that yields once. It may already have ``@contextmanager``.

@@ -27,6 +27,17 @@ def lifespan(function: F, /) -> F:
     step has ended. If it raises before the ``yield``, the worker does not start. Multiple lifespans are entered in the
     order in which they were defined, and exited in reverse order. A lifespan stores nothing.
 
+    Example:
+        ```python
+        @lifespan
+        async def mail_server():
+            print("connecting")  # connecting
+            yield
+            print("disconnecting")  # disconnecting
+
+        osprotocol.run(send_receipt, 7)
+        ```
+
     Args:
         function: a generator function without parameters, with or without ``async``. It may already have
             ``@asynccontextmanager`` or ``@contextmanager``.

@@ -79,7 +79,29 @@ class Step(Protocol[P, R_co]):
         ignore_changes: tuple[str, ...] | None = None,
         limit: Limit | None = None,
     ) -> Step[P, R_co]:
-        """Return a copy of the step with different options, as in `step`. Options that you omit do not change."""
+        """Return a copy of the step with different options. Options that you omit do not change.
+
+        Example:
+            ```python
+            patient_charge = charge.with_options(retry=10, timeout=120)
+            payment = await ctx.step(patient_charge, 7)
+            print(payment)  # payment 7
+            ```
+
+        Args:
+            name: the name of the step in the journal.
+            title: a template that describes each call to people, such as ``"load {path}"``.
+            retry: the number of retries after the first attempt, or a `Retry`.
+            timeout: the time limit of each attempt: seconds, a timedelta or a `Timeout`.
+            idle_timeout: how long an attempt may go without a checkpoint or progress: seconds, or a timedelta.
+            raises: a tuple of exception types that `ctx.step` raises unchanged, instead of as `StepFailedError`.
+            at_most_once: whether a person decides if a step that was cut off runs again.
+            codec: a `StepCodec`, for results that pydantic cannot restore.
+            process: whether the step runs in a separate process.
+            transaction: a SQLAlchemy session factory or the alias of a Django database, as in `step`.
+            ignore_changes: the names of the parameters whose arguments a deploy may change, as in `step`.
+            limit: a `Limit` on how many tries execute at once, or begin within a period.
+        """
 
 
 @dataclass(frozen=True)
