@@ -1,4 +1,10 @@
-"""`ActionPreviews`: what the engine would answer to one principal's actions. Nothing is changed."""
+"""Checks whether the engine would accept a user's actions on runs, without changing anything.
+
+The console offers a button such as Retry only if the action would succeed, and otherwise says why not.
+`_engine/runs/previews.py` runs the engine's real rules on a snapshot. This module runs them as the *principal* (the
+authenticated caller), and removes secrets and hidden runs from the reasons. A `ReadBudget` bounds the reads, so that a
+page stays fast for a run with a long journal.
+"""
 
 from __future__ import annotations
 
@@ -20,14 +26,15 @@ from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Principal, sees_redacted
 
 K = TypeVar("K")
+"""The type of the keys by which the caller names its commands, such as ``"retry"``."""
 
 
 class Verdict(NamedTuple, Generic[K]):
-    """What the engine would answer to some commands for one run.
+    """The outcome of previewing some commands for one run. A command that is in neither field would be accepted.
 
     Attributes:
-        obstacles: why it would reject some of them, each as a clause after "because".
-        unchecked: those whose answer would take too much reading.
+        obstacles: the reason for each command that would be rejected, as a clause that follows "because".
+        unchecked: the commands that could not be checked within the read budget.
     """
 
     obstacles: dict[K, str]
@@ -35,7 +42,10 @@ class Verdict(NamedTuple, Generic[K]):
 
 
 class ActionPreviews:
-    """Asks the engine's rules on a snapshot. The caller passes the full ids of runs that the principal may see."""
+    """Previews commands for one principal.
+
+    It uses the unscoped engine and does not check access, so pass only the full ids of runs that the principal may see.
+    """
 
     def __init__(self, engine: EmbeddedEngine, principal: Principal) -> None:
         self._engine = engine
@@ -45,25 +55,35 @@ class ActionPreviews:
         self,
         commands_by_run: Mapping[str, Mapping[K, ControlCommand | Fork]],
         budget: ReadBudget,
-        known: RunState | None = None,
+        loaded_state: RunState | None = None,
     ) -> dict[str, Verdict[K]]:
-        """Return the verdict on the commands of each run. Each run has the whole budget.
+        """Preview the commands of several runs on one snapshot, and return the outcomes by run id.
 
-        `known` is the state of one of them, which saves reading it again. Its commands must not need its journal.
+        Args:
+            commands_by_run: for each run id, the commands by keys of the caller's choice.
+            budget: the limit on reads, which each run gets in full.
+            loaded_state: the state of one of the runs, which saves reading it again. It may be older than the snapshot,
+                so pass it only if that run's commands do not read its journal.
         """
+        # Enter the block only to get the `Acting` record that a real command would run with.
         with acting_as(self._principal):
             actor = acting.get()
         now, run_ids = self._engine.clock.now(), list(commands_by_run)
 
         def read(reader: Reader) -> list[Verdict[K]]:
-            def of_run(run_id: str) -> Verdict[K]:
+            def preview_run(run_id: str) -> Verdict[K]:
                 preview, commands = PreviewTransaction(reader, now, budget), commands_by_run[run_id]
-                run = preview.use_state(known) if known is not None and known.id == run_id else preview.find(run_id)
+                run = (
+                    preview.use_state(loaded_state)
+                    if loaded_state is not None and loaded_state.id == run_id
+                    else preview.find(run_id)
+                )
                 if run is None:
                     return Verdict(dict.fromkeys(commands, "it was deleted"), [])
                 return self._verdict(preview, run, commands, actor)
 
-            return reader.read_all(of_run, run_ids)
+            # This works like a loop over the runs, but their queries share round trips to the database.
+            return reader.read_all(preview_run, run_ids)
 
         return dict(zip(run_ids, await self._engine.readers.read(read), strict=True)) if run_ids else {}
 
@@ -97,6 +117,9 @@ class ActionPreviews:
         return redact_text(reason, fully=sees_redacted(self._principal))
 
     async def repeated_sagas(self, run_id: str, retry_id: str | None = None) -> RepeatedSagas | None:
-        """Return the sagas that a run's retry repeats; see `read_repeated_sagas`."""
+        """Return the rolled-back sagas that a retry of a run executes again; see `read_repeated_sagas`.
+
+        Returns None if the run is deleted, or its records are damaged or too many to read.
+        """
         now = self._engine.clock.now()
         return await self._engine.readers.read(lambda reader: read_repeated_sagas(reader, now, run_id, retry_id))

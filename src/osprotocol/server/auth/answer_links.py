@@ -1,4 +1,12 @@
-"""Answer links in messages: each lets one user answer one request without signing in, and grants nothing else."""
+"""Authenticates answer links, which let one user answer one request without signing in.
+
+A notification such as an email can link to a request's page in the console, with a secret code in the URL. The code
+arrives in the query when the page is opened, and in the form when the answer is sent. A valid code yields a `Principal`
+(an authenticated caller) whose `request` is set to that request's id. Only routes that use this module's `allow` accept
+a code, so a link grants nothing else.
+
+In this file, `Request` is an HTTP request, and `protocol.Request` is a run's request to people.
+"""
 
 from __future__ import annotations
 
@@ -27,10 +35,12 @@ def allow(permission: Permission) -> Any:
     check_permission = permissions.allow(permission).dependency
 
     async def permitted(request: Request) -> Principal | None:
+        # `check_permission` uses this principal if there is one, and otherwise authenticates the request as usual.
         request.state.principal = await _link_principal(request)
         principal: Principal | None = await check_permission(request)
         return principal
 
+    # As in `permissions.allow`, this lets other code read the permission that a route declares.
     permitted.permission = permission  # type: ignore[attr-defined]
     return Depends(permitted)
 
@@ -45,20 +55,25 @@ def needs_sign_in(principal: Principal, request: protocol.Request) -> bool:
 
 
 async def _link_principal(request: Request) -> Principal | None:
-    """Return the principal of a valid answer link, or None. A signed-in browser uses a link only to send a form.
+    """Return the principal of a valid answer link, or None to fall back to the usual authentication.
+
+    A signed-in browser opens a link as its own user, so the code is ignored there. It uses the code only to send a
+    form, such as one that it opened before signing in, and only if both users are the same.
 
     Raises:
         NotPermittedError: a script or another site sent the form, or another user has signed in since.
-        TooManyRequestsError: this address sent too many invalid links.
+        TooManyRequestsError: this address sent too many invalid links, or the link is used too often.
     """
     form = None if request.method in csrf.SAFE_METHODS else await request.form(max_files=0, max_fields=csrf.FORM_FIELDS)
     code = (request.query_params if form is None else form).get(FIELD)
     authenticator = authenticator_of(request)
     if not isinstance(code, str) or not 0 < len(code) <= _MAX_CODE_CHARACTERS:
         return None
-    if authenticator.company.named_by_proxy(request) is not None:  # the proxy signs every user in
+    # Behind a single sign-on proxy, every user is signed in already, so links are ignored.
+    if authenticator.company.named_by_proxy(request) is not None:
         return None
     if form is not None:
+        # Without a session there is no CSRF token, so check where the form came from instead.
         csrf.check_from_our_page(request, "answer a request")
         _check_user_activated(request, form)
     signed_in = await authenticator.current_principal(request)
@@ -78,13 +93,15 @@ async def _link_principal(request: Request) -> Principal | None:
 
 
 def _check_user_activated(request: Request, form: FormData) -> None:
-    """Reject a form that a script sent: mail scanners open links and submit the forms that they find.
+    """Reject a form that a script sent, because mail scanners open links and submit the forms that they find.
 
-    A script that submits a form names no button. If it clicks one, Chromium omits ``Sec-Fetch-User``.
+    A script that submits the form directly presses no button, so the ``decision`` field is missing. If a script clicks
+    a button, Chromium omits the header ``Sec-Fetch-User``. That header is required only of Chromium, which is
+    recognized by ``Sec-CH-UA``, so a scripted click in another browser is not detected.
 
     Raises:
         NotPermittedError: a script sent the form.
     """
-    has_fetch_metadata = "sec-ch-ua" in request.headers and "sec-fetch-mode" in request.headers
-    if "decision" not in form or (has_fetch_metadata and request.headers.get("sec-fetch-user") != "?1"):
+    is_chromium_with_fetch_metadata = "sec-ch-ua" in request.headers and "sec-fetch-mode" in request.headers
+    if "decision" not in form or (is_chromium_with_fetch_metadata and request.headers.get("sec-fetch-user") != "?1"):
         raise NotPermittedError("a script", "answer a request", "open the link again and press a button")

@@ -1,4 +1,10 @@
-"""Authentication: resolve a bearer token or a browser session to a `Principal`."""
+"""Authentication: resolves a request's bearer token or browser session to a `Principal`, the caller.
+
+The dependency `permissions.allow` calls `Authenticator.identify` once for each request, which also applies the rate
+limits and the CSRF check. A live stream outlasts that check, and has to end when its token is revoked or its user's
+roles change. So `routes/events.py` checks with `Authenticator.watch` before it sends, and runs
+`Authenticator.wait_for_rights_change` to end a stream that is idle.
+"""
 
 from __future__ import annotations
 
@@ -33,15 +39,16 @@ _MAX_TOKEN_CHARACTERS = 200
 
 
 class Authenticator:
-    """Authenticates requests. Each server has one, which a route gets with `authenticator_of`.
+    """Authenticates requests. Each server has a single instance, which a route gets with `authenticator_of`.
 
     Attributes:
-        settings, services: those of the server.
+        settings: the server's configuration.
+        services: the stored users, tokens, sessions and settings.
         clock: decides when sessions expire.
         sessions: the browser sessions.
-        rate_limiter: the rate limits.
+        rate_limiter: the rate limits. The argument `throttle` replaces the default.
         passwords: hashes and verifies passwords.
-        company: single sign-on.
+        company: single sign-on, through an identity provider or an authenticating proxy.
     """
 
     def __init__(self, settings: ServerSettings, services: Services, throttle: RateLimiter | None = None) -> None:
@@ -52,7 +59,9 @@ class Authenticator:
         self.passwords = Passwords()
         self.company = Company(settings, services, self.clock)
         self._rights_changed = asyncio.Event()
+        """Set and replaced whenever this process changes someone's rights."""
         self._version_read: asyncio.Task[str | None] | None = None
+        """A read of `RIGHTS_VERSION` that is scheduled but has not begun, so that streams can still share it."""
         self.sessions = Sessions(services, settings, self.clock, self.notify_rights_changed)
 
     async def identify(self, request: Request) -> Principal | None:
@@ -65,23 +74,30 @@ class Authenticator:
         """
         try:
             principal = await self._find_principal(request)
-        except NotSignedInError:  # only failures count per address: valid callers may share one with an attacker
+        # Only failures count against the address, because valid callers may share an address with an attacker.
+        except NotSignedInError:
             self.rate_limiter.spend("requests with a wrong token", self.address(request))
             raise
         if principal is None:
             if self.sessions.cookie_name(request) in request.cookies:
                 self.rate_limiter.spend("requests with a wrong token", self.address(request))
             return None
+        # Each token has its own limit, while all sessions of a user share one.
         limit_key = principal.via if principal.session is None else principal.name
         self.rate_limiter.check_request(limit_key, request.method, request.url.path)
         if principal.session is not None:
+            # Browsers attach cookies automatically, so only sessions need a CSRF token. Pages read it with
+            # `csrf_token`.
             request.state.csrf = csrf.make_token(await self.server_key(), principal.session)
             if request.method not in csrf.SAFE_METHODS:
                 await csrf.check_token(request, request.state.csrf)
         return principal
 
     async def current_principal(self, request: Request) -> Principal | None:
-        """Return the request's principal as of now, or None. Applies no rate limit and no CSRF check."""
+        """Authenticate a request again; return None if its credentials are missing or no longer valid.
+
+        Unlike `identify`, this applies no rate limit and no CSRF check.
+        """
         try:
             return await self._find_principal(request)
         except NotSignedInError:
@@ -93,11 +109,12 @@ class Authenticator:
         Args:
             request: carries the credentials.
             principal: the principal to compare with.
-            interval_s: how often to check when no change is announced.
+            interval_s: how often to poll. Only changes by this process end the wait earlier.
         """
         while True:
+            # Take the event before the check, so that a change during the check is not missed.
             change = self._rights_changed
-            with suppress(OSProtocolError):  # retried later; a failed read is no reason to end a stream
+            with suppress(OSProtocolError):  # A failed read is no reason to end a stream. The next round tries again.
                 if await self.current_principal(request) != principal:
                     return
             with suppress(TimeoutError):
@@ -105,9 +122,11 @@ class Authenticator:
                     await change.wait()
 
     def watch(self, request: Request, principal: Principal) -> Callable[[], Awaitable[bool]]:
-        """Return a check that a stream makes before it sends: whether its principal's rights are unchanged.
+        """Return a function that a stream calls before it sends, to check that its principal's rights are unchanged.
 
-        The check sees changes by other processes immediately, at the cost of one read that all streams share.
+        The stored setting `RIGHTS_VERSION` gets a new value whenever any process changes a user or revokes a token. The
+        function reads that setting, sharing the read with other streams, and authenticates again only if the value has
+        changed.
         """
         checked_version: str | None = None
 
@@ -117,7 +136,7 @@ class Authenticator:
                 self._version_read = start_task(self._read_version())
             version = await asyncio.shield(self._version_read)
             if version != checked_version:
-                with suppress(OSProtocolError):  # as in `wait_for_rights_change`
+                with suppress(OSProtocolError):  # A failed read does not end the stream. The next call checks again.
                     if await self.current_principal(request) != principal:
                         return False
                     checked_version = version
@@ -126,7 +145,9 @@ class Authenticator:
         return is_unchanged
 
     async def _read_version(self) -> str | None:
-        self._version_read = None  # a later caller may know of a newer commit, so it needs a new read
+        """Return the stored `RIGHTS_VERSION`; None if it is not set or cannot be read."""
+        # A caller that arrives after this read has begun may know of a newer commit, so it must start a new read.
+        self._version_read = None
         try:
             return await self.services.settings.get(RIGHTS_VERSION)
         except OSProtocolError:
@@ -143,11 +164,18 @@ class Authenticator:
         return address_of(request.scope, self.settings.public_url is not None, is_proxy=is_proxy)
 
     async def _find_principal(self, request: Request) -> Principal | None:
+        """Return the principal of the request's bearer token, or else of its session; None if it has neither.
+
+        Raises:
+            NotSignedInError: the request has an ``Authorization`` header without a valid token.
+        """
+        # An authenticating proxy names the signed-in account with each request. This is None without such a proxy.
         proxy_account = self.company.named_by_proxy(request)
         authorizations = [
-            one
-            for one in request.headers.getlist("authorization")
-            if proxy_account is None or not one.lower().startswith("basic ")  # the proxy's own credentials
+            header
+            for header in request.headers.getlist("authorization")
+            # Behind such a proxy, Basic credentials are meant for the proxy, so they are ignored.
+            if proxy_account is None or not header.lower().startswith("basic ")
         ]
         if authorizations:
             token = await self._token_of(authorizations)
@@ -155,12 +183,18 @@ class Authenticator:
         session = await self.sessions.find(request)
         if session is None:
             return None
+        # End a session that belongs to someone other than the account that the proxy names.
         if proxy_account is not None and not await self.company.is_account_of(proxy_account, session.user.name):
             await self.sessions.end(session)
             return None
         return Principal.of(session.user, "session", self.settings, session=session.hash)
 
     async def _token_of(self, authorizations: list[str]) -> TokenInfo:
+        """Return the token in the ``Authorization`` headers, of which there must be exactly one.
+
+        Raises:
+            NotSignedInError: the headers are malformed, or the token is unknown, expired or revoked.
+        """
         scheme, _, secret = authorizations[0].partition(" ")
         secret = secret.strip()
         token: TokenInfo | None = None
@@ -173,6 +207,7 @@ class Authenticator:
     async def server_key(self) -> bytes:
         """Return the server's signing key, creating it on first use. All servers of one database share it."""
         if self._key is None:
+            # With `only_new`, an existing key is kept and returned, so servers that start together agree on one key.
             text = await self.services.settings.set(_SERVER_KEY_SETTING, Ids().secret(), only_new=True)
             self._key = text.encode()
         return self._key
@@ -194,9 +229,12 @@ def csrf_token(request: Request) -> str:
 def acting_as(principal: Principal, reply_key: str | None = None, reply_digest: str = "") -> Iterator[None]:
     """Attribute each write inside the block to a principal, in the same commit as the write.
 
+    This sets the context variable `acting`, which the engine reads.
+
     Args:
         principal: the caller.
-        reply_key: the scope and key of an ``Idempotency-Key``.
+        reply_key: the scope and key of the request's ``Idempotency-Key``; None if it has none. The engine rejects a
+            second change under the same key.
         reply_digest: the digest of the request that carried the key.
     """
     may_answer = principal.may(Permission.ANSWER)

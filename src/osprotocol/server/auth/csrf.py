@@ -1,4 +1,11 @@
-"""Protection against cross-site request forgery: session tokens and checks of a request's origin."""
+"""Protects against cross-site request forgery (CSRF), in which another site's page acts through a user's browser.
+
+There are three checks:
+
+- `check_source` rejects requests that the browser marks as coming from another site. The security middleware calls it.
+- `check_token` requires a session's CSRF token on each write that a cookie authenticates. `Authenticator` calls it.
+- `check_from_our_page` covers the forms that have no session and so no token: sign-in and answer links.
+"""
 
 from __future__ import annotations
 
@@ -11,16 +18,19 @@ from fastapi import Request
 from osprotocol.errors import NotPermittedError
 
 FORM_FIELDS = 20_000
-"""The maximum number of form fields. A form is parsed once, for its token, and one with long lists has thousands."""
+"""The maximum number of form fields. Starlette caches the form that is parsed here for its token, so this limit also
+applies to the route, and a form with long lists has thousands of fields."""
 FIELD = "csrf"
+"""The form field that carries the token. Scripts send the token in `HEADER` instead."""
 HEADER = "x-csrf-token"
 SAFE_METHODS = frozenset(("GET", "HEAD", "OPTIONS"))
+"""The HTTP methods that change nothing, and so need no token."""
 _FORM_TYPES = ("application/x-www-form-urlencoded", "multipart/form-data")
 _ADVICE = "reload the page and send the form again"
 
 
 def make_token(server_key: bytes, session_hash: str) -> str:
-    """Return a session's CSRF token. It cannot be made without the server key, and it expires with the session."""
+    """Return a session's CSRF token, which cannot be computed without the server key and expires with the session."""
     return hmac.new(server_key, b"csrf\x00" + session_hash.encode(), hashlib.sha256).hexdigest()
 
 
@@ -35,12 +45,12 @@ async def check_token(request: Request, expected: str) -> None:
     Raises:
         NotPermittedError: the token is missing or belongs to another session.
     """
-    sent = request.headers.get(HEADER)
-    if sent is None and is_form(request.headers.get("content-type", "")):
+    token = request.headers.get(HEADER)
+    if token is None and is_form(request.headers.get("content-type", "")):
         field = (await request.form(max_files=0, max_fields=FORM_FIELDS)).get(FIELD)
-        sent = field if isinstance(field, str) else None
-    if sent is None or not hmac.compare_digest(sent.encode("utf-8", "replace"), expected.encode()):
-        problem = "without its token" if sent is None else "with the token of another session"
+        token = field if isinstance(field, str) else None
+    if token is None or not hmac.compare_digest(token.encode("utf-8", "replace"), expected.encode()):
+        problem = "without its token" if token is None else "with the token of another session"
         raise NotPermittedError(f"a form {problem}", "change anything", _ADVICE)
 
 
@@ -63,18 +73,22 @@ def check_source(method: str, origins: list[str], fetch_site: str | None, own_or
     # A same-origin page that sends no referrer has the origin "null"; Sec-Fetch-Site then decides.
     if origins and origins[0].lower() not in own_origins and not (origins[0] == "null" and is_same_origin):
         raise NotPermittedError(f"a page of {_origin_text(origins[0])}", "use this server", advice)
+    # Following a link from another site is allowed, but a write is not. "none" means that the user made the request
+    # directly, for example from a bookmark.
     if method not in SAFE_METHODS and fetch_site is not None and fetch_site not in ("same-origin", "none"):
         raise NotPermittedError(f"a page of another site ({fetch_site[:20]!r})", "change anything", advice)
 
 
 def _origin_text(origin: str) -> str:
+    """Return an untrusted origin in a form that is safe to quote in an error message."""
     return repr(origin[:80]) if origin.lower().startswith(("http://", "https://")) else "an unknown site"
 
 
 def check_from_our_page(request: Request, operation: str = "sign in") -> None:
     """Reject a form without a session unless the server's own page sent it. This prevents login CSRF.
 
-    `check_source` has validated the Origin and Sec-Fetch-Site headers; this requires one of them to be present.
+    `check_source` has already rejected wrong Origin and Sec-Fetch-Site headers, so this only requires that one of them
+    vouches for the form. `operation` completes "is not allowed to ..." in the error.
 
     Raises:
         NotPermittedError: the browser does not report the form's origin.

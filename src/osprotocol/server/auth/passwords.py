@@ -1,4 +1,10 @@
-"""Passwords: a memory-hard hash, a constant-time comparison, and the same cost for users who do not exist."""
+"""Hashes and verifies users' passwords with scrypt.
+
+A hash is stored as ``scrypt$N$r$p$SALT$HASH``, with the salt and the hash in Base64. It includes its cost parameters,
+so stored hashes stay valid when `_COST` changes. Verification takes the same time for a user who does not exist, so
+that timing does not reveal user names. Hashing is slow and needs much memory by design, so the server goes through
+`Passwords`, which limits how many hashes run at once.
+"""
 
 from __future__ import annotations
 
@@ -11,9 +17,11 @@ from base64 import b64decode, b64encode
 
 from osprotocol.errors import InvalidOptionError, TooManyRequestsError
 
-# 32 MiB and three passes: OWASP's cheat sheet lists this as equivalent to its other scrypt settings.
+# The scrypt parameters N, r and p: 32 MiB and three passes. OWASP's cheat sheet lists this as equivalent to its other
+# scrypt settings.
 _COST = (1 << 15, 8, 3)
 _MAX_BYTES = 64 * 1_048_576
+"""The most memory that scrypt may use. It has to exceed what `_COST` needs."""
 _SALT_BYTES = 16
 _HASH_BYTES = 32
 _SCHEME = "scrypt"
@@ -24,13 +32,14 @@ CHARACTERS_MAX = 256
 _CONCURRENCY = 2
 """The limit on concurrent hashes. It bounds memory (32 MiB each) and leaves CPU time for other work."""
 _MAX_QUEUED = 16
+"""How many verifications may wait for a free slot before further sign-ins are rejected."""
 
 
 def hash_password(password: str) -> str:
-    """Return the salted hash to store for a password. Takes a quarter of a second: call it in a thread.
+    """Return the salted hash to store for a password. This takes a quarter of a second, so call it in a thread.
 
     Raises:
-        InvalidOptionError: shorter than CHARACTERS_MIN, longer than CHARACTERS_MAX, or under four distinct characters.
+        InvalidOptionError: the password is too short or too long, or has fewer than four distinct characters.
     """
     password = unicodedata.normalize("NFKC", password)  # keyboards encode the same text in different ways
     if not CHARACTERS_MIN <= len(password) <= CHARACTERS_MAX:
@@ -45,7 +54,11 @@ def hash_password(password: str) -> str:
 
 
 def verify_password(password: str, stored: str | None) -> bool:
-    """Return whether a password matches a stored hash. A hash of None takes the same time and never matches."""
+    """Return whether a password matches a stored hash.
+
+    Pass None for a user who does not exist or has no password. That takes the same time, and never matches.
+    """
+    # Bound the work for a huge input. The bound is above the maximum length, because normalization can shorten a text.
     password = unicodedata.normalize("NFKC", password[: 2 * CHARACTERS_MAX])
     n, r, p, salt, expected = _parse_hash(stored) if stored is not None else (*_COST, *_DUMMY_SALT_AND_HASH)
     derived = _derive(password, salt, n, r, p)
@@ -58,6 +71,7 @@ def _derive(password: str, salt: bytes, n: int, r: int, p: int) -> bytes:
 
 
 def _parse_hash(stored: str) -> tuple[int, int, int, bytes, bytes]:
+    """Return the parameters N, r and p, the salt and the derived key of a stored hash."""
     scheme, n, r, p, salt, derived = stored.split("$")
     if scheme != _SCHEME:
         raise ValueError(f"a password was stored by the unknown scheme {scheme[:20]!r}")
@@ -74,6 +88,7 @@ class Passwords:
         self._slots = asyncio.Semaphore(concurrency)
         self._capacity = concurrency + max_queued
         self._pending = 0
+        """The number of verifications that are running or waiting."""
 
     async def verify(self, password: str, stored: str | None) -> bool:
         """Run `verify_password` in a thread.
@@ -82,6 +97,7 @@ class Passwords:
             TooManyRequestsError: the queue is full.
         """
         if self._pending >= self._capacity:
+            # The second argument is the number of seconds after which the client may try again.
             raise TooManyRequestsError("sign-ins at the same time", 2)
         self._pending += 1
         try:

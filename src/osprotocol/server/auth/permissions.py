@@ -1,4 +1,9 @@
-"""Authorization: roles, permissions, and the dependency with which each route declares its permission."""
+"""Authorization: the roles, the permissions that they grant, and the check that each route declares.
+
+A `Principal` is the authenticated caller of a request. Its roles decide what it may do (`GRANTS`). It may also be
+*limited* to certain workflows, which hides all other runs (`scoped_engine.py`) and removes the permissions that affect
+every workflow. Each route must declare a permission with `allow`, even if it is public; a test checks this.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +20,11 @@ from osprotocol.server.settings import ServerSettings
 
 
 class Permission(StrEnum):
-    """The permission that a route requires. The value completes "is not allowed to ..."."""
+    """The permission that a route requires. The value completes "is not allowed to ..." in error messages.
+
+    ``RESPOND`` is for routes and tools that answer any kind of request. It only admits the caller, and
+    `permission_to_answer` then gives the permission for the request at hand: ``STEER`` or ``ANSWER``.
+    """
 
     PUBLIC = "use public pages"
     OWN = "manage their own account"
@@ -41,6 +50,7 @@ class Role(StrEnum):
 
 
 _ANY_ROLE = frozenset((Permission.PUBLIC, Permission.OWN, Permission.READ))
+"""The permissions that every role grants."""
 GRANTS: dict[Role, frozenset[Permission]] = {
     Role.VIEWER: _ANY_ROLE,
     Role.OPERATOR: _ANY_ROLE | {Permission.START, Permission.STEER, Permission.RESPOND, Permission.AUDIT},
@@ -50,7 +60,8 @@ GRANTS: dict[Role, frozenset[Permission]] = {
 }
 
 _GLOBAL_PERMISSIONS = frozenset((Permission.WORKERS, Permission.PEOPLE, Permission.WEBHOOKS))
-"""Permissions that affect all workflows. For example, a user who can create users can create an unlimited one."""
+"""The permissions that affect all workflows, which a limited principal never has. For example, a limited user who could
+manage users could create an unlimited user."""
 
 
 def permission_to_answer(kind: str) -> Permission:
@@ -60,17 +71,17 @@ def permission_to_answer(kind: str) -> Permission:
 
 @dataclass(frozen=True, slots=True)
 class Principal:
-    """The authenticated caller of a request.
+    """The authenticated caller of a request. Streams compare principals to detect a change of rights.
 
     Attributes:
         name: the user's name, as recorded in votes and the audit log.
         roles: the roles in effect; a token may have fewer than its user.
-        via: ``session``, ``token ID``, ``link ID`` or ``slack ID``.
+        via: how the caller was authenticated: ``session``, ``token ID``, ``link ID`` or ``slack ID``.
         workflows: the workflows whose runs are visible; None means all.
-        session: the hash of the browser session, if the request has one.
+        session: the hash of the browser session; None if the request has no session.
         strict: whether the user is barred from approving runs that they started, as long as another user could.
-        request: the id of the only visible request, for a user who came by an answer link without signing in;
-        otherwise None.
+        request: the id of the only visible request, for a user who came by an answer link without signing in (see
+            `answer_links.py`); otherwise None.
     """
 
     name: str
@@ -84,17 +95,17 @@ class Principal:
     @classmethod
     def of(
         cls,
-        holder: UserInfo | TokenInfo,
+        user_or_token: UserInfo | TokenInfo,
         via: str,
         settings: ServerSettings,
         *,
         session: str | None = None,
         request: str | None = None,
     ) -> Principal:
-        """Return the principal of a user or a token, with its roles and workflows."""
-        name = holder.user if isinstance(holder, TokenInfo) else holder.name
-        workflows = None if holder.workflows is None else frozenset(holder.workflows)
-        roles = frozenset(map(Role, holder.roles))
+        """Return the principal of a user or a token. `via`, `session` and `request` become its attributes."""
+        name = user_or_token.user if isinstance(user_or_token, TokenInfo) else user_or_token.name
+        workflows = None if user_or_token.workflows is None else frozenset(user_or_token.workflows)
+        roles = frozenset(map(Role, user_or_token.roles))
         return cls(name, roles, via, workflows, session, not settings.allow_self_approval, request)
 
     def may(self, permission: Permission) -> bool:
@@ -110,11 +121,12 @@ class Principal:
             NotPermittedError: no role grants it, or a workflow restriction removes it.
         """
         if not self.may(permission):
+            # If a role grants the permission, then the limit to certain workflows is the cause, so report that.
             if any(permission in GRANTS[role] for role in self.roles):
                 self.check_unlimited(permission.value)
-            needed = " or ".join(role.value for role in Role if permission in GRANTS[role])
-            kind = "a token with the role" if self.via.startswith("token ") else "the role"
-            raise NotPermittedError(self.name, permission.value, f"this needs {kind} {needed}")
+            role_names = " or ".join(role.value for role in Role if permission in GRANTS[role])
+            requirement = "a token with the role" if self.via.startswith("token ") else "the role"
+            raise NotPermittedError(self.name, permission.value, f"this needs {requirement} {role_names}")
 
     def check_unlimited(self, action: str) -> None:
         """Reject an action that affects all workflows if the principal is limited to some.
@@ -127,10 +139,13 @@ class Principal:
             raise NotPermittedError(self.name, action, f"this {subject} is limited to certain workflows")
 
     def check_session(self, action: str, advice: str = "sign in and do so under Settings") -> None:
-        """Reject an action that would outlast a leaked token, such as redirecting votes or links.
+        """Require a browser session for an action whose effect would outlast the revocation of a leaked token.
+
+        Examples are redirecting a user's votes or answer links. A principal who may manage users is exempt. `action`
+        completes "is not allowed to ..." in the error.
 
         Raises:
-            NotPermittedError: the principal is a token, and not an admin's.
+            NotPermittedError: the principal has no session, and may not manage users.
         """
         if self.session is None and not self.may(Permission.PEOPLE):
             raise NotPermittedError(self.name, f"{action} with a token", advice)
@@ -141,28 +156,34 @@ class Principal:
 
 
 def allow(permission: Permission) -> Any:
-    """Return the dependency with which a route declares its permission. It resolves to the `Principal`.
+    """Return the FastAPI dependency with which a route declares its permission.
 
-    A public route declares ``dependencies=[allow(Permission.PUBLIC)]``.
+    The dependency authenticates the request, checks the permission, and resolves to the `Principal`, which it also
+    stores in ``request.state.principal``. A route uses it as ``principal: Annotated[Principal,
+    allow(Permission.READ)]``. A public route declares ``dependencies=[allow(Permission.PUBLIC)]``, which checks
+    nothing.
     """
 
     async def permitted(request: Request) -> Principal | None:
         if permission is Permission.PUBLIC:
             return None
+        # An earlier dependency, such as `answer_links.allow`, may have authenticated the request already.
         principal: Principal | None = getattr(request.state, "principal", None)
         if principal is None:
             principal = request.state.principal = await request.app.state.authenticator.identify(request)
         if principal is None:
             raise NotSignedInError()
         principal.check(permission)
+        # Every protected API route passes through here, so this is also where its query parameters are checked.
         if request.url.path.startswith("/api/"):
             check_query(request)
         return principal
 
+    # `http/openapi.py` and the tests read this attribute to find a route's permission.
     permitted.permission = permission  # type: ignore[attr-defined]
     return Depends(permitted)
 
 
 def sees_redacted(principal: Principal) -> bool:
-    """Return whether a principal is only a viewer, and so gets values redacted with ``fully=True``."""
+    """Return whether a principal has no role but viewer, and so gets values redacted with ``fully=True``."""
     return principal.roles <= {Role.VIEWER}

@@ -1,4 +1,10 @@
-"""Rate limits by principal and by address: a bounded number of token buckets in memory."""
+"""Rate limits for requests and sign-ins, by caller and by client address.
+
+Each limit is a *token bucket*: an action takes a token, tokens refill at a steady rate, and the bucket's size allows a
+burst. (These tokens have nothing to do with API tokens.) The buckets are kept in memory, so each server process counts
+separately, and their number is bounded so that an attacker cannot exhaust the memory. To add a limit, list it in
+`_LIMITS` and call `RateLimiter.spend`.
+"""
 
 from __future__ import annotations
 
@@ -22,69 +28,74 @@ BUCKETS = 20_000
 
 STARTS_PER_S, STARTS_BURST = 100.0, 500.0
 _LIMITS = {
-    # By user or token.
+    # By user or API token.
     "requests": (200.0, 1_000.0),
     "changes": (100.0, 500.0),
     "starts": (STARTS_PER_S, STARTS_BURST),
     "test notifications": (1 / 60, 10.0),
-    # By address. Tokens and cookies are not typed by hand, so a wrong one is not a typo.
+    # By address. API tokens and cookies are not typed by hand, so a wrong one is not a typo.
     "requests with a wrong token": (1.0, 60.0),
     "sign-in links": (1 / 6, 20.0),
     "unknown links": (1 / 6, 20.0),
     "sign-ins with a company account": (1.0, 60.0),
     "failed sign-ins": (1 / 6, 30.0),
-    # Failed sign-ins by address and user, and by user across all addresses. When the latter is exhausted, each address
-    # gets fewer tries for that user, but never none: an attack from elsewhere cannot lock out the real user.
+    # Failed sign-ins: "pairs" counts by address and user, and "persons" by user across all addresses. When "persons" is
+    # exhausted, each address gets fewer tries for that user, but never none, so an attack from elsewhere cannot lock
+    # out the real user.
     "pairs": (1 / 60, 10.0),
     "persons": (1 / 10, 100.0),
     # Audit records of failed sign-ins, so that an attack does not fill the audit log.
     "notes": (1 / 10, 100.0),
 }
-"""The sustained rate per second and the burst size of each limit."""
+"""The refill rate per second and the burst size of each limit, by name. `RateLimiter.spend` puts the name in its
+error."""
 _PAIR_BURST_UNDER_ATTACK = 3.0
+"""The burst size of "pairs" for a user whose "persons" bucket is empty."""
 
 
 class Buckets:
-    """Token buckets by key, all with the same rate and size.
+    """The token buckets of one limit, by key. All have the same rate and size, and each starts full.
 
     Args:
         per_s: the tokens refilled per second.
         burst: the size of a bucket.
         now: a monotonic clock, in seconds.
-    bound: the maximum number of buckets.
+        max_buckets: the maximum number of buckets. An evicted bucket counts as full again.
     """
 
     def __init__(
-        self, per_s: float, burst: float, now: Callable[[], float] = monotonic_s, bound: int = BUCKETS
+        self, per_s: float, burst: float, now: Callable[[], float] = monotonic_s, max_buckets: int = BUCKETS
     ) -> None:
         self.per_s = per_s
         self.burst = burst
         self._now = now
-        self._bound = bound
+        self._bound = max_buckets
         self._spent_by_key: OrderedDict[Hashable, tuple[float, float]] = OrderedDict()
+        """For each key, the tokens spent and the time of that count. The least recently used key comes first."""
 
     def __len__(self) -> int:
         return len(self._spent_by_key)
 
     def used(self, key: Hashable) -> float:
         """Return how many tokens a bucket is short of being full."""
-        spent, at = self._spent_by_key.get(key, (0.0, 0.0))
-        return max(0.0, spent - (self._now() - at) * self.per_s) if spent else 0.0
+        spent, counted_at = self._spent_by_key.get(key, (0.0, 0.0))
+        return max(0.0, spent - (self._now() - counted_at) * self.per_s) if spent else 0.0
 
     def wait_s(self, key: Hashable, burst: float | None = None) -> int:
-        """Return the whole seconds until a token is available; 0 if one is."""
+        """Return the whole seconds until a token is available, or 0 if there is one. `burst` overrides the size."""
         missing = self.used(key) + 1 - (self.burst if burst is None else burst)
+        # The tolerance absorbs floating-point error.
         return max(1, math.ceil(missing / self.per_s)) if missing > 1e-9 else 0
 
     def take(self, key: Hashable) -> None:
-        """Take a token, even from an empty bucket."""
+        """Take a token, even from an empty bucket. A bucket is never overdrawn by more than one token."""
         self._spent_by_key[key] = (min(self.used(key) + 1, self.burst + 1), self._now())
         self._spent_by_key.move_to_end(key)
         while len(self._spent_by_key) > self._bound:
             self._spent_by_key.popitem(last=False)
 
     def check(self, key: Hashable, limit_name: str) -> None:
-        """Require that a token is available.
+        """Require that a token is available, without taking it.
 
         Raises:
             TooManyRequestsError: the bucket is empty. The error has the seconds to wait.
@@ -99,7 +110,7 @@ class Buckets:
 
 
 class RateLimiter:
-    """All rate limits of a server."""
+    """All rate limits of a server. `bound` is the maximum number of buckets for each limit."""
 
     def __init__(self, now: Callable[[], float] = monotonic_s, bound: int = BUCKETS) -> None:
         self._buckets_by_limit = {limit_name: Buckets(*limit, now, bound) for limit_name, limit in _LIMITS.items()}
@@ -117,24 +128,29 @@ class RateLimiter:
         self._buckets_by_limit[limit_name].check(key, limit_name)
         self._buckets_by_limit[limit_name].take(key)
 
-    def check_request(self, principal: str, method: str, path: str) -> None:
-        """Count a request of a signed-in user or a token.
+    def check_request(self, caller_key: str, method: str, path: str) -> None:
+        """Count an authenticated request as a read, a start of a run, or another change.
+
+        `caller_key` identifies whose limit applies: a user's name, or the id of an API token or an answer link.
 
         Raises:
             TooManyRequestsError: the limit is exceeded.
         """
         is_start = method == "POST" and path == "/api/v1/runs"
-        self.spend("requests" if method in SAFE_METHODS else "starts" if is_start else "changes", principal)
+        self.spend("requests" if method in SAFE_METHODS else "starts" if is_start else "changes", caller_key)
 
     def begin_sign_in(self, address: str, name: str) -> None:
-        """Count a sign-in before its password is verified, so that concurrent tries count too.
+        """Count a sign-in as failed before its password is verified, so that concurrent tries count too.
+
+        Call `record_sign_in` if the password turns out to be right.
 
         Raises:
-            TooManyRequestsError: too many sign-ins failed from this address, for this user or in total.
+            TooManyRequestsError: too many sign-ins failed from this address, for this user or for all users together.
         """
         addresses, pairs, persons = (
             self._buckets_by_limit[limit_name] for limit_name in ("failed sign-ins", "pairs", "persons")
         )
+        # The name is untrusted, so bound its length. `identity` gives all spellings of a name the same bucket.
         person = identity(name[:200])
         addresses.check(address, "failed sign-ins")
         wait_s = pairs.wait_s((address, person), _PAIR_BURST_UNDER_ATTACK if persons.wait_s(person) else None)
@@ -152,6 +168,7 @@ class RateLimiter:
     def may_audit_failure(self) -> bool:
         """Return whether another failed sign-in may be written to the audit log, and count it if so."""
         with suppress(TooManyRequestsError):
+            # The key None makes this a single bucket for the whole server.
             self.spend("notes", None)
             return True
         return False
@@ -160,8 +177,13 @@ class RateLimiter:
 def address_of(scope: Mapping[str, Any], behind_proxy: bool, *, is_proxy: bool = False) -> str:
     """Return the client address that rate limits use: an IPv4 address, or the /64 network of an IPv6 address.
 
-    Behind a reverse proxy on the same host, this is the last entry of X-Forwarded-For, which the proxy added. Earlier
-    entries may come from the client and are ignored. `is_proxy` says that the peer is a proxy, wherever it is.
+    A single IPv6 client usually controls a whole /64. If the peer is a proxy, the address is the last entry of
+    X-Forwarded-For, which the proxy added. Earlier entries may come from the client and are ignored.
+
+    Args:
+        scope: the request's ASGI scope.
+        behind_proxy: whether to treat a peer on the same host as a reverse proxy.
+        is_proxy: whether the peer is known to be a proxy, on whichever host.
     """
     peer = str((scope.get("client") or ("unknown",))[0])
     if is_proxy or (behind_proxy and (peer == "unknown" or is_loopback(peer))):

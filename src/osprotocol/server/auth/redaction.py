@@ -1,6 +1,16 @@
-"""Redact secrets in the models that an engine returns. `_values.redaction` defines what is hidden from whom.
+"""Redacts secrets in the events, requests, steps and other models that the engine returns to a server's users.
 
-A value's mark says where its declared secrets are. The types of loaded code cover values that were stored without one.
+`ScopedEngine` calls these functions. `_values/redaction.py` does the masking, and this module knows which schema
+applies to which field. There are two levels:
+
+- With ``fully=False``, only *tokens* are masked: texts with the format of a secret, such as API keys. Requests and the
+  results of runs stay exact, because people decide and work with them.
+- With ``fully=True``, for users who have only the viewer role, fields with names like ``password`` and *declared
+  secrets* are masked too. A declared secret is a field that its type marks as secret, such as a `SecretStr`.
+
+A stored value's type metadata says where its declared secrets are. For values that were stored without that, the types
+of the code loaded in this process are used as well. Most functions return the same object if nothing was masked, and
+callers rely on that.
 """
 
 from __future__ import annotations
@@ -34,7 +44,10 @@ M = TypeVar("M", bound=BaseModel)
 
 
 def redact_model(model: M, *, fully: bool, skipped: frozenset[str] = frozenset()) -> M:
-    """Return a model with its secrets redacted; the same object if it has none."""
+    """Return a model with its secrets redacted, except in the `skipped` fields; the same object if it has none.
+
+    This uses no schema, so it does not find declared secrets.
+    """
     changed = {}
     for name in type(model).model_fields:
         value = getattr(model, name)
@@ -55,8 +68,9 @@ def _redact_field(value: Any, fully: bool) -> Any:
     return redact(value, fully=fully) if isinstance(value, dict | list) else value
 
 
-def _hide_marked(holder: Wire, value: Any) -> Any:
-    return mask_declared_secrets(value, merge_secrets_schemas(None, *holder._annexes))
+def _hide_marked(model: Wire, value: Any) -> Any:
+    """Mask the declared secrets in a value of `model`, using the type metadata that the model was read with."""
+    return mask_declared_secrets(value, merge_secrets_schemas(None, *model._annexes))
 
 
 def redact_event(event: Event, *, fully: bool, workflow: str | None = None) -> Event:
@@ -65,10 +79,13 @@ def redact_event(event: Event, *, fully: bool, workflow: str | None = None) -> E
     Args:
         event: the event.
         fully: whether to redact for a viewer.
-        workflow: the run's workflow, whose schema marks the secrets in a result. Without it the whole result is masked.
+        workflow: the name of the run's workflow, whose types declare the secrets in the run's result and in a chapter's
+            input. If it is None or its code is not loaded, those values are masked entirely.
     """
     if not fully:
         return redact_model(event, fully=False)
+    # Mask in four passes: by the stored type metadata, by formats and names, by the types of loaded code, and finally
+    # the values whose types are unknown.
     if event._annexes and isinstance(event.data, dict):
         values = {name: _hide_marked(event, event.data[name]) for name in VALUE_FIELDS if name in event.data}
         event = event.model_copy(update={"data": event.data | values})
@@ -80,9 +97,10 @@ def redact_event(event: Event, *, fully: bool, workflow: str | None = None) -> E
 
 
 def _redact_typed_values(event: Event, data: dict[str, Any], workflow: str | None) -> dict[str, Any]:
-    """Redact the value in an event's data by its declared type."""
+    """Return `data`, the event's partly redacted data, with its value also redacted by the declared type."""
     match event.type, data:
         case "run.started", {"input": value}:
+            # This event is named after the workflow. `_schemas` returns the input schema first, then the result schema.
             return data | {"input": redact(value, fully=True, schema=_schemas(event.name)[0])}
         case "run.continued", {"input": value}:
             return data | {"input": _redact_if_known(value, workflow, _schemas(workflow)[0])}
@@ -92,22 +110,26 @@ def _redact_typed_values(event: Event, data: dict[str, Any], workflow: str | Non
             return data | {"result": _redact_outcome(value, event.type.partition(".")[0], event.name)}
         case "state.published", {"value": value}:
             value = redact(value, fully=True, schema=event.data.get("schema"))
+            # Redact the value under its published name, because that name may mark it as secret, as "password" does.
             (value,) = redact({event.name: value}, fully=True).values()
-            return {**event.data, "value": value}  # a large value needs the schema again once it is loaded
+            # Keep the event's original schema, because a large value is redacted with it again once it is loaded.
+            return {**event.data, "value": value}
         case _:
             return dict(data)
 
 
 def _redact_if_known(value: Any, workflow: str | None, schema: dict[str, Any] | None) -> Any:
+    """Redact a value by its schema, or mask it entirely if the workflow's code is not loaded in this process."""
     return redact(value, fully=True, schema=schema) if workflow in known_workflows() else MASK
 
 
 def _mask_untyped_values(event: Event, data: dict[str, Any]) -> dict[str, Any]:
-    """Mask the values in an event's data whose types, which would declare their secrets, are unknown here."""
+    """Mask the values in an event's data whose types are unknown here, since their secrets cannot be located."""
     if event.type.startswith(("request.", "call.")):
         return _mask_request_values(data)
-    if event.type == "step.failed":  # the parts of an exception
+    if event.type == "step.failed":  # These fields hold the arguments and attributes of the exception.
         return data | {name: MASK for name in ("args", "attributes", "fields", "own") if data.get(name)}
+    # Markers are stored as "patch.taken" events, and this kind of marker records an agent's tool call.
     if event.type == "patch.taken" and is_tool_call(event.name or ""):
         return dict.fromkeys(data, MASK)
     return data
@@ -119,14 +141,16 @@ def redact_result(data: bytes, workflow: str) -> bytes:
 
 
 def _schemas(workflow: str | None) -> tuple[dict[str, Any] | None, dict[str, Any] | None]:
-    known: Workflow[..., Any] | None = known_workflows().get(workflow or "")
-    return (None, None) if known is None else (known.parameters.schema, known.output.schema())
+    """Return the JSON Schemas of a workflow's input and result; both None if its code is not loaded here."""
+    definition: Workflow[..., Any] | None = known_workflows().get(workflow or "")
+    return (None, None) if definition is None else (definition.parameters.schema, definition.output.schema())
 
 
 def _redact_outcome(result: Any, kind: str, name: str | None) -> Any:
-    """Redact the result of a step or child run by its declared type."""
+    """Redact a result by its declared type. `kind` is "step" or "child", and `name` the step's or workflow's name."""
     if kind == "child":
         return redact(result, fully=True, schema=_schemas(name)[1])
+    # Several loaded steps may share the name, so apply the result type of each.
     for codec in results_of_steps(name):
         try:
             result = redact(result, fully=True, schema=codec.shared_schema(with_extensions=True))
@@ -153,32 +177,37 @@ def redact_request(request: Request, *, fully: bool) -> Request:
         name: redact(getattr(request, name), fully=True, schema=request._redaction_schema) for name in _SCHEMA_FIELDS
     }
     if request.kind == "attention" and isinstance(values["payload"], dict) and "result" in values["payload"]:
-        values["payload"] = values["payload"] | {"result": MASK}  # earlier code made it, so its type is unknown
+        # This result was produced by earlier code, so its type is unknown.
+        values["payload"] = values["payload"] | {"result": MASK}
     changed = {name: value for name, value in values.items() if value is not getattr(request, name)}
     if "payload" in changed or redacted.prompt is not request.prompt:
-        changed["digest"] = MASK  # it could confirm a guess of a redacted value
+        changed["digest"] = MASK  # The digest could confirm a guess of a redacted value.
     if request.kind == "approval" and request.schema_ is not None:
-        changed["schema_"] = None  # it may reveal parts of the payload, and only voters need it
+        changed["schema_"] = None  # The schema may reveal parts of the payload, and only voters need it.
     if changed:
         redacted = redacted.model_copy(update=changed)
-        redacted._annex = ""  # it may contain redacted keys
+        redacted._annex = ""  # Drop the type metadata, which may contain redacted keys.
     return redacted
 
 
 def redact_schedule(schedule: ScheduleInfo, *, fully: bool) -> ScheduleInfo:
     """Return a schedule with its input redacted like the input of its runs."""
-    given = _hide_marked(schedule, schedule.input) if fully else schedule.input
-    redacted = redact(given, fully=fully, schema=_schemas(schedule.workflow)[0] if fully else None)
+    schedule_input = _hide_marked(schedule, schedule.input) if fully else schedule.input
+    redacted = redact(schedule_input, fully=fully, schema=_schemas(schedule.workflow)[0] if fully else None)
     return schedule.model_copy(update={"input": redacted})
 
 
 def unredacted(update: Update) -> Update:
-    """Return the update behind a redacted view, for the engine's rules. Nothing of it may reach the principal."""
+    """Return the original update behind a redacted view, for running the engine's rules. Never show it to the user."""
     return update._update if isinstance(update, _RedactedUpdate) else update
 
 
 class _RedactedUpdate(Update):
-    """A redacted view of an update. If `run` is given, it replaces the snapshot."""
+    """A view of an update that redacts the snapshot, requests and events when they are read.
+
+    If `run` is given, it replaces the update's snapshot. `ScopedEngine` passes a snapshot without references to hidden
+    runs.
+    """
 
     __slots__ = ("_fully", "_run", "_update")
 
@@ -189,6 +218,7 @@ class _RedactedUpdate(Update):
         if fully and self.result is not None:
             schema = _schemas(update.read().workflow)[1]
             preview_value, large = preview(self.result)
+            # A large result is only a placeholder here, so redact the preview inside it.
             if large is not None:
                 self.result = format_placeholder(
                     large.digest, large.size, redact(preview_value, fully=True, schema=schema)
@@ -214,7 +244,11 @@ def redact_update(update: Update, run: RunSnapshot, *, fully: bool) -> Update:
 
 
 def redact_any(value: Any, *, fully: bool) -> Any:
-    """Redact any return value of an engine. Counts, workers and the like have no secrets and are returned unchanged."""
+    """Redact any return value of an engine, by its type.
+
+    A type that is not listed here, such as a count or a worker, is returned unchanged. So add a case for each new type
+    that can hold user data.
+    """
     match value:
         case Update():
             return _RedactedUpdate(value, fully=fully)

@@ -1,7 +1,11 @@
-"""`Scope`: removes the traces of other workflows from the runs that a limited principal sees.
+"""Removes the traces of hidden workflows from the runs, events and steps that a limited user sees.
 
-A run refers to its parent and its children, what these wait for and how they ended, and the runs that hold the slots of
-its concurrency limit. Any of them may belong to another workflow.
+A *principal* (the authenticated caller) may be *limited* to certain workflows; all other workflows and their runs are
+*hidden*. A visible run can still reveal hidden ones. It refers to its parent and its children, to what these wait for
+and how they ended, and to the runs that hold the slots of its concurrency limit.
+
+`ScopedEngine` and the live streams pass their data through `Scope`. They decide themselves whether the run as a whole
+is visible, and `redaction.py` masks secrets.
 """
 
 from __future__ import annotations
@@ -24,13 +28,17 @@ from osprotocol.server.auth.permissions import Principal
 V = TypeVar("V")
 
 OTHER_WORKFLOW: Final = "another workflow"
+"""The text that is shown in place of a hidden workflow's name."""
 _OTHER_ERROR: Final = {"type": "ChildFailedError", "message": HIDDEN_FAILURE}
+"""The error that is shown in place of a hidden child's error."""
 _NAMED_AFTER_CHILD: Final = ("child.started", "child.completed")
+"""The event types whose name is the child run's workflow."""
 _OF_STARTS: Final = ("step.started", "step.completed", "step.failed")
-"""The events that record a `ctx.start`, among other steps."""
+"""The event types of steps. A `ctx.start` is recorded as a step named `START_STEP` plus the started workflow."""
 _FAILURES: Final = ("run.failed", "run.retrying", "run.cancelled")
+"""The event types whose error may quote a child's error."""
 _OF_THREADS: Final = (THREAD_ABANDONED, THREAD_ENDED)
-"""These may name a step of any descendant."""
+"""The event types about a saga's abandoned threads. Their data may name a step of any descendant run."""
 _WITH_REFERENCES: Final = frozenset((*_FAILURES, *_OF_STARTS, *_OF_THREADS))
 
 
@@ -43,53 +51,57 @@ class Scope:
     """Limits data to one principal's workflows. Methods return the same object when there is nothing to remove.
 
     Args:
-        engine: used to look up a run's workflow.
-        principal: the principal.
+        engine: the unscoped engine, for looking up the workflow of a referenced run.
+        principal: the user or token that will see the data.
     """
 
     def __init__(self, engine: Engine, principal: Principal) -> None:
         self._engine, self._principal = engine, principal
         self._is_limited = principal.workflows is not None
-        self._last_checked = "", False  # the runs of a list often have the same parent, or wait for the same run
+        # The last run id that `_is_hidden` looked up, and the answer. The runs of a list often have the same parent, or
+        # wait for the same run.
+        self._last_checked = "", False
 
     async def run(self, run: RunSnapshot) -> RunSnapshot:
         """Return a run without its references to runs of hidden workflows."""
         if not self._is_limited:
             return run
-        in_stuck, without_names = runs_named_in(run.stuck or "")
-        referenced = {run.parent_id, *(wait.run_id for wait in run.waiting_on), *in_stuck}
-        hidden = {run_id for run_id in referenced if run_id is not None and await self._is_hidden(run_id)}
+        # `stuck` is a text that says why the run does not continue, and it may name other runs.
+        ids_in_stuck, anonymous_stuck = runs_named_in(run.stuck or "")
+        referenced = {run.parent_id, *(wait.run_id for wait in run.waiting_on), *ids_in_stuck}
+        hidden_ids = {run_id for run_id in referenced if run_id is not None and await self._is_hidden(run_id)}
         error, retrying = self.without_child_errors((run.error, run.retrying))
-        if not hidden and error is run.error and retrying is run.retrying:
+        if not hidden_ids and error is run.error and retrying is run.retrying:
             return run
         changes = {
-            "parent_id": None if run.parent_id in hidden else run.parent_id,
-            "waiting_on": _visible_waits(run.waiting_on, hidden),
-            "stuck": run.stuck if hidden.isdisjoint(in_stuck) else without_names,
+            "parent_id": None if run.parent_id in hidden_ids else run.parent_id,
+            "waiting_on": _visible_waits(run.waiting_on, hidden_ids),
+            "stuck": run.stuck if hidden_ids.isdisjoint(ids_in_stuck) else anonymous_stuck,
             "error": error,
             "retrying": retrying,
         }
         return run.model_copy(update=changes)
 
     async def event(self, event: Event) -> Event:
-        """Return an event that reveals only the status of a child in a hidden workflow."""
+        """Return an event without its data about hidden runs. Of a hidden child, only the status and start remain."""
         if not self._is_limited or not may_reference_other_runs(event.type):
             return event
-        given = event.data if isinstance(event.data, dict) else {}
-        name, data = await self._name_and_data(event.type, event.name, given)
-        if name is event.name and data is given:
+        original_data = event.data if isinstance(event.data, dict) else {}
+        name, data = await self._name_and_data(event.type, event.name, original_data)
+        if name is event.name and data is original_data:
             return event
+        # Drop `large` too, the reference by which a hidden large value could be loaded.
         return event.model_copy(update={"name": name, "data": data, "large": None})
 
     async def head(self, head: EventHead) -> EventHead:
-        """Filter an event head like `event`."""
+        """Filter an event head, which is an event without its possibly large values, in the same way as `event`."""
         if not self._is_limited or not may_reference_other_runs(head.type):
             return head
         name, data = await self._name_and_data(head.type, head.name, head.data)
         return head if name is head.name and data is head.data else head._replace(name=name, data=data)
 
     def step(self, step: StepRecord) -> StepRecord:
-        """Filter a step record like `event`."""
+        """Return a step record without the name, result and error of a hidden run that it started."""
         if self._starts_hidden_run(step.name):
             return step.model_copy(update={"name": START_STEP + OTHER_WORKFLOW, "result": None, "error": None})
         if step.kind != "child" or self._principal.sees(step.name):
@@ -99,9 +111,12 @@ class Scope:
         changes = {"name": OTHER_WORKFLOW, "title": None, "result": None, "large": None, "error": error}
         return step.model_copy(update=changes)
 
-    def _starts_hidden_run(self, step: str | None) -> bool:
+    def _starts_hidden_run(self, step_name: str | None) -> bool:
+        """Return whether a step's name is that of a `ctx.start` of a hidden workflow."""
         return (
-            step is not None and step.startswith(START_STEP) and not self._principal.sees(step.removeprefix(START_STEP))
+            step_name is not None
+            and step_name.startswith(START_STEP)
+            and not self._principal.sees(step_name.removeprefix(START_STEP))
         )
 
     def without_child_errors(self, value: V) -> V:
@@ -110,6 +125,7 @@ class Scope:
         return scrubbed
 
     def _scrub(self, value: Any) -> Any:
+        """Apply `without_hidden_child` to every string in a nested value. Return the same object if nothing changes."""
         if isinstance(value, str):
             return without_hidden_child(value, self._principal.sees)
         if isinstance(value, list | tuple):
@@ -123,16 +139,17 @@ class Scope:
         return value | changes if isinstance(value, dict) else value.model_copy(update=changes)
 
     async def _name_and_data(
-        self, kind: str, name: str | None, data: dict[str, Any]
+        self, event_type: str, name: str | None, data: dict[str, Any]
     ) -> tuple[str | None, dict[str, Any]]:
-        if kind in _OF_THREADS:
+        if event_type in _OF_THREADS:
             return name, {}
-        if kind in _OF_STARTS:
+        if event_type in _OF_STARTS:
             return (START_STEP + OTHER_WORKFLOW, {}) if self._starts_hidden_run(name) else (name, data)
-        if kind in _NAMED_AFTER_CHILD and not self._principal.sees(name or ""):
-            kept = {key: data[key] for key in ("status", "startedAt") if key in data}
-            return OTHER_WORKFLOW, kept | ({"error": _OTHER_ERROR} if data.get("error") else {})
-        if kind not in _NAMED_AFTER_CHILD and "runId" in data and await self._is_hidden(data["runId"]):
+        if event_type in _NAMED_AFTER_CHILD and not self._principal.sees(name or ""):
+            status_fields = {key: data[key] for key in ("status", "startedAt") if key in data}
+            return OTHER_WORKFLOW, status_fields | ({"error": _OTHER_ERROR} if data.get("error") else {})
+        # The remaining event types do not name the other run's workflow, so look it up by the run's id.
+        if event_type not in _NAMED_AFTER_CHILD and "runId" in data and await self._is_hidden(data["runId"]):
             data = {key: value for key, value in data.items() if key != "runId"}
         return name, self._scrub(data)
 
@@ -145,10 +162,10 @@ class Scope:
         return self._last_checked[1]
 
 
-def _visible_waits(waits: Sequence[Waiting], hidden: set[str]) -> tuple[Waiting, ...]:
-    """Drop the waits of hidden children. A wait for a slot stays, without the id of a hidden holder."""
+def _visible_waits(waits: Sequence[Waiting], hidden_ids: set[str]) -> tuple[Waiting, ...]:
+    """Drop the waits of hidden children. A wait for a slot (kind "place") stays, without a hidden holder's id."""
     return tuple(
-        wait.model_copy(update={"run_id": None}) if wait.run_id in hidden else wait
+        wait.model_copy(update={"run_id": None}) if wait.run_id in hidden_ids else wait
         for wait in waits
-        if wait.run_id not in hidden or wait.kind == "place"
+        if wait.run_id not in hidden_ids or wait.kind == "place"
     )

@@ -1,7 +1,15 @@
-"""`ScopedEngine`: the engine as one principal may see it.
+"""Wraps the engine so that it returns only what one *principal*, the authenticated caller, may see.
 
-Routes and pages read through `RequestState`, so none of them can forget to hide the runs of other workflows from a limited
-user or token, or to redact secrets.
+Routes and pages read through this wrapper (`RequestState` in `server/state.py`), so that each need not apply the two
+rules itself:
+
+- *Scoping.* A *limited* principal sees only the workflows in `Principal.workflows`; None there means all. A run of any
+  other workflow is *hidden*: it is reported as not found, and `scope.py` removes references to it from visible runs.
+- *Redaction.* `redaction.py` masks secrets. Tokens such as API keys are masked for everyone. A *viewer*, who has no
+  other role, also has passwords and declared secrets masked (``fully=True``).
+
+Not every method checks that its run is visible. Call `get` before `recent_logs`, `logs`, `steps`, `events`,
+`read_events`, `read_heads`, `parts`, `part_batches`, or a forwarded method that takes a run id.
 """
 
 from __future__ import annotations
@@ -73,32 +81,42 @@ from osprotocol.server.auth.scope import Scope
 T = TypeVar("T", RunSnapshot, Request)
 
 _MAX_PAGES_SCANNED = 20
+"""How many pages a list reads in one call while it looks for a visible item."""
 _TOKEN_OVERLAP_CHARACTERS = 1_000
-"""The overlap between scanned chunks. The prefix that identifies a token is shorter."""
+"""The overlap between the chunks that `_has_token` scans. It is longer than the prefix that identifies a token."""
 
 
 class ScopedEngine:
-    """The engine for one principal. Other engine methods are forwarded, and their results are redacted by type.
+    """The engine as one principal may see it.
+
+    Only viewers get requests and results redacted, because other roles need the exact values to decide and to work
+    with. Anything that is not defined here is forwarded to the engine; see `__getattr__`.
 
     Args:
-        engine: the underlying engine.
-        principal: the principal. Only viewers get requests and results redacted: other roles need the exact values to
-        decide and to work with.
+        engine: the unscoped engine.
+        principal: the caller.
     """
 
     def __init__(self, engine: EmbeddedEngine, principal: Principal) -> None:
         self._engine = engine
         self._principal = principal
         self._fully = sees_redacted(principal)
+        """Whether the principal is only a viewer, and so gets full redaction."""
         self._scope = Scope(engine, principal)
 
     def __getattr__(self, name: str) -> Any:
+        """Forward an attribute to the engine, redacting the results of coroutine methods by their type.
+
+        Only an `Update` is also scoped, and only after the call has had its effect. Other attributes, including plain
+        methods and async generators, are returned unfiltered. So a new engine method that returns data about runs needs
+        its own method in this class.
+        """
         attribute = getattr(self._engine, name)
         if not iscoroutinefunction(attribute):
             return attribute
 
-        async def call_and_redact(*arguments: Any, **named: Any) -> Any:
-            result = await attribute(*arguments, **named)
+        async def call_and_redact(*arguments: Any, **keywords: Any) -> Any:
+            result = await attribute(*arguments, **keywords)
             return (
                 await self._visible_update(result)
                 if isinstance(result, Update)
@@ -110,9 +128,14 @@ class ScopedEngine:
     async def _visible_update(self, update: Update, requested_id: str | None = None) -> Update:
         """Return an update scoped and redacted for the principal.
 
+        `requested_id` is the id or prefix that the caller gave. The error repeats it, so as not to reveal a hidden
+        run's full id.
+
         Raises:
-            RunNotFoundError: its run is hidden from the principal.
+            RunNotFoundError: the run is hidden from the principal.
         """
+        # An update reads from the store on first use. For a remote database, load it now, so that those reads do not
+        # block the event loop.
         if isinstance(update, StoredUpdate) and not self._engine.store.is_local:
             await update.preload(self._engine.readers)
         if self._principal.workflows is None:
@@ -126,7 +149,9 @@ class ScopedEngine:
     # ------------------------------------------------------------------ one run
 
     async def get(self, run_id: str, listener: Listener | None = None) -> Update:
-        """Return a run's current state, scoped and redacted.
+        """Return the current state of the run with this id or id prefix, scoped and redacted.
+
+        The `listener` is called on later changes of the run. It is ignored for a viewer.
 
         Raises:
             RunNotFoundError: the run does not exist or is hidden from the principal.
@@ -139,7 +164,9 @@ class ScopedEngine:
                 raise RunNotFoundError(run_id) from None  # the error would name hidden runs
             raise
         visible = await self._visible_update(update, run_id)
-        if listener is not None and not self._fully:  # a viewer never waits, and a listener is not redacted
+        # The listener is registered only once the run is known to be visible. Its updates are not redacted, so a viewer
+        # gets none.
+        if listener is not None and not self._fully:
             visible = await self._visible_update(await self._engine.get(update.run_id, listener))
         return visible
 
@@ -159,10 +186,12 @@ class ScopedEngine:
             if self._principal.sees(request.workflow):
                 visible: Request = redact_any(request, fully=self._fully)
                 return visible
+        # A hidden request, or an ambiguous id whose error could name hidden runs, is reported as not found. The part of
+        # a request's id before the last dash is its run's id.
         raise RequestNotFoundError(request_id.rpartition("-")[0], request_id)
 
     async def state(self, run_id: str) -> bytes:
-        """Return what a visible run has published, redacted."""
+        """Return the JSON of the state that a visible run has published, redacted."""
         run_id = check_run_reference(run_id) if self._principal.workflows is None else (await self.get(run_id)).run_id
         data = await self._engine.state(run_id)
         return redact_json(data, fully=self._fully)
@@ -182,23 +211,29 @@ class ScopedEngine:
         return [redact_any(self._scope.step(step), fully=self._fully) for step in await self._engine.steps(run_id)]
 
     async def step_page(self, run_id: str, after: int, limit: int) -> tuple[list[StepRecord], str | None]:
-        """Return some of a run's steps like `steps`, and the cursor of the next ones."""
+        """Return a page of a visible run's steps, scoped and redacted, and the next cursor (None on the last page)."""
         page = await self._engine.readers.read(
-            lambda one: step_page(one, self._find_visible(one, run_id), after, limit)
+            lambda reader: step_page(reader, self._find_visible(reader, run_id), after, limit)
         )
         return [redact_any(self._scope.step(step), fully=self._fully) for step in page.items], page.next_cursor
 
     async def checkpoints(self, run_id: str, limit: int, position: str | None = None) -> list[ShownCheckpoint]:
-        """Return the newest checkpoints of a run's steps, or that of the step at a position. They come redacted."""
+        """Return the newest checkpoints of a visible run's steps, or only that of the step at `position`.
+
+        `shown_checkpoints` has already redacted them.
+        """
 
         def read(reader: Reader) -> list[ShownCheckpoint]:
             run = self._find_visible(reader, run_id)
-            return shown_checkpoints(reader, run, lambda other: position in (None, other), limit)
+            return shown_checkpoints(reader, run, lambda step_position: position in (None, step_position), limit)
 
         return await self._engine.readers.read(read)
 
     async def events(self, run_id: str | None, after: int) -> AsyncIterator[Event]:
-        """Yield events, scoped and redacted."""
+        """Yield the events after the number `after`, scoped and redacted.
+
+        With a `run_id` of None, this yields the events of all runs, without leaving out hidden runs.
+        """
         workflow = await self._workflow_of(run_id)
         async for event in self._engine.events(run_id, after):
             yield redact_event(await self._scope.event(event), fully=self._fully, workflow=workflow)
@@ -210,15 +245,18 @@ class ScopedEngine:
         return [redact_event(await self._scope.event(event), fully=self._fully, workflow=workflow) for event in events]
 
     async def read_heads(self, run_id: str, after: int, limit: int) -> list[EventHead]:
-        """Return a batch of event heads, scoped and redacted."""
+        """Return a batch of event heads (events without their possibly large values), scoped and redacted."""
         heads = await self._engine.read_heads(run_id, after, limit)
         if self._principal.workflows is not None:
             heads = [await self._scope.head(head) for head in heads]
-        # There may be thousands of heads. They have few distinct names, and most carry only their start time.
-        names = {name: redact_text(name, fully=self._fully) for name in {head.name for head in heads} if name}
+        # There may be thousands of heads, so redact each distinct name only once, and skip data that holds only a start
+        # time.
+        redacted_by_name = {
+            name: redact_text(name, fully=self._fully) for name in {head.name for head in heads} if name
+        }
         visible = []
         for head in heads:
-            name = names.get(head.name or "")
+            name = redacted_by_name.get(head.name or "")
             data = redact(head.data, fully=self._fully) if head.data.keys() - {"startedAt"} else head.data
             is_same = name is head.name and data is head.data
             visible.append(head if is_same else head._replace(name=name, data=data))
@@ -232,23 +270,28 @@ class ScopedEngine:
                     yield part
 
     async def part_batches(self, run_id: str) -> AsyncGenerator[list[Part]]:
-        """Yield the parts of each read. Consecutive text parts of a step are redacted as one text."""
-        redactor_by_key: dict[str, StreamRedactor] = {}
+        """Yield a run's parts in the batches in which they are read, redacted.
+
+        A secret may be split across parts, so the consecutive text parts of a step are redacted as one text.
+        """
+        redactor_by_position: dict[str, StreamRedactor] = {}
         reader = PartsReader(await self._engine.find(run_id), fully=self._fully)
         async with aclosing(self._engine.follow(reader)) as batches:
             async for batch in batches:
                 visible = [redact_model(part, fully=self._fully) for part in batch]
-                for at, part in enumerate(batch):
+                for index, part in enumerate(batch):
                     if part.ended:
-                        redactor_by_key.pop(part.key, None)
+                        redactor_by_position.pop(part.key, None)
                     elif isinstance(part.data, str):
-                        text = redactor_by_key.setdefault(part.key, StreamRedactor(fully=self._fully)).add(part.data)
-                        visible[at] = visible[at].model_copy(update={"data": text})
+                        text = redactor_by_position.setdefault(part.key, StreamRedactor(fully=self._fully)).add(
+                            part.data
+                        )
+                        visible[index] = visible[index].model_copy(update={"data": text})
                 if visible:
                     yield visible
 
     async def stream_items(self, run_id: str, after: str | None) -> AsyncGenerator[list[StreamItem]]:
-        """Yield the batches of a run's stream, scoped and redacted."""
+        """Yield the batches of a visible run's stream after the cursor `after`, scoped and redacted."""
         run = await self._engine.find((await self.get(run_id)).run_id)
 
         async def convert(event: Event) -> StreamItem:
@@ -256,55 +299,64 @@ class ScopedEngine:
             return await item_of(cast("Engine", self), visible)
 
         batches = self._engine.follow(StreamReader(run, after, self._fully))
-        async with aclosing(as_items(batches, convert)) as found:
-            async for items in found:
+        async with aclosing(as_items(batches, convert)) as item_batches:
+            async for items in item_batches:
                 yield items
 
     async def whole(self, holder: Holder) -> Holder:
-        """Load the large values of an event, step or request, and redact them like small ones."""
+        """Return an event, step or request with its large values loaded in place of their previews, and redacted."""
+        # `whole_bytes` is the size of the large values, so 0 means that there is nothing to load.
         if not whole_bytes(holder):
             return holder
         loaded = await self._engine.whole(holder)
         if isinstance(loaded, Event):
             workflow = None
-            with suppress(RunNotFoundError):  # deleted meanwhile: without the schema, all of a result is redacted
+            # If the run was deleted meanwhile, its workflow is unknown, and a viewer gets the whole result masked.
+            with suppress(RunNotFoundError):
                 workflow = await self._workflow_of(loaded.run_id)
             return await asyncio.to_thread(redact_event, loaded, fully=self._fully, workflow=workflow)
         visible: Holder = await asyncio.to_thread(redact_any, loaded, fully=self._fully)
         return visible
 
     async def read_value(self, run_id: str, digest: str) -> AsyncIterator[bytes]:
-        """Yield a large value under the usual rules: a result is exact, and other values have their tokens redacted.
+        """Yield the bytes of a large value that a visible run has stored under `digest`.
+
+        - A viewer gets only the run's result, redacted by its schema, and only up to 1 MiB.
+        - Other roles get the run's result exactly, and any other value with its tokens redacted.
 
         Raises:
-            NotPermittedError: a viewer requests anything but a result of up to 1 MiB, which its schema can redact.
+            NotPermittedError: a viewer requests anything but a result of up to 1 MiB.
+            ValueNotFoundError: the value is only the result of a hidden child, or it has a token and is not JSON.
         """
         update = await self.get(run_id)
         if self._principal.workflows is not None and await self._is_of_hidden_child(update.run_id, digest):
             raise ValueNotFoundError(run_id, digest)
-        result = None if update.result is None else large_value_in(update.result)
-        is_result = result is not None and result.digest == digest
+        large_result = None if update.result is None else large_value_in(update.result)
+        is_result = large_result is not None and large_result.digest == digest
         if self._fully:
-            if result is None or not is_result or result.size > MAX_INLINE_BYTES:
+            if large_result is None or not is_result or large_result.size > MAX_INLINE_BYTES:
                 advice = "viewers can download only results up to 1 MiB; use the role operator, approver or admin"
                 raise NotPermittedError(self._principal.name, "download this value", advice)
-            data = b"".join([part async for part in self._engine.read_value(update.run_id, digest)])
+            data = b"".join([chunk async for chunk in self._engine.read_value(update.run_id, digest)])
             yield await asyncio.to_thread(redact_result, data, update.read().workflow)
             return
+        # Scan first, so that a value without tokens can be streamed instead of being loaded into memory.
         if not is_result and await self._has_token(update.run_id, digest):
-            data = b"".join([part async for part in self._engine.read_value(update.run_id, digest)])
+            data = b"".join([chunk async for chunk in self._engine.read_value(update.run_id, digest)])
             try:
                 yield await asyncio.to_thread(redact_json, data, fully=False)
-            except ValueError:  # not JSON but a file, which has its own route
+            except ValueError:  # The value is not JSON but a file, and files have their own route.
                 raise ValueNotFoundError(update.run_id, digest) from None
             return
-        async for part in self._engine.read_value(update.run_id, digest):
-            yield part
+        async for chunk in self._engine.read_value(update.run_id, digest):
+            yield chunk
 
     async def _is_of_hidden_child(self, run_id: str, digest: str) -> bool:
         """Return whether a run holds a large value only as the result of a child in a hidden workflow."""
-        uses = await self._engine.readers.read(lambda reading: events_with_value(reading, run_id, digest))
-        return bool(uses) and all(kind == "child.completed" and not self._principal.sees(name) for kind, name in uses)
+        uses = await self._engine.readers.read(lambda reader: events_with_value(reader, run_id, digest))
+        return bool(uses) and all(
+            event_type == "child.completed" and not self._principal.sees(name) for event_type, name in uses
+        )
 
     async def read_file(self, request_id: str, digest: str) -> bytes:
         """Return the content of a request's file; see `file_of`."""
@@ -321,15 +373,20 @@ class ScopedEngine:
         return await read_file(self._engine, request, digest)
 
     async def _has_token(self, run_id: str, digest: str) -> bool:
+        """Return whether a large value contains a token such as an API key, scanning it chunk by chunk."""
         overlap = ""
-        async for part in self._engine.read_value(run_id, digest):
-            text = overlap + part.decode("utf-8", "replace")
+        async for chunk in self._engine.read_value(run_id, digest):
+            text = overlap + chunk.decode("utf-8", "replace")
             if await asyncio.to_thread(has_token, text):
                 return True
             overlap = text[-_TOKEN_OVERLAP_CHARACTERS:]
         return False
 
     async def _workflow_of(self, run_id: str | None) -> str | None:
+        """Return a run's workflow for `redact_event`; None without a run, or unless the principal is a viewer.
+
+        Only full redaction uses the workflow's schemas, so other roles save the read.
+        """
         if run_id is None or not self._fully:
             return None
         return (await self._engine.get(run_id)).read().workflow
@@ -337,7 +394,7 @@ class ScopedEngine:
     # ---------------------------------------------------------------- many runs
 
     def steer(self, run_ids: Sequence[str], command: ControlCommand) -> AsyncIterator[BulkResult]:
-        """Do a command to many runs. A hidden one is not found."""
+        """Apply a control command, such as a cancel, to many runs. A hidden run is reported as not found."""
         return self._engine.steer(run_ids, command, self._find_visible)
 
     async def set_paused(self, kind: PauseKind, name: str, paused: bool, reason: str | None, by: str) -> PauseInfo:
@@ -349,36 +406,50 @@ class ScopedEngine:
         return redact_model(await self._engine.set_paused(kind, name, paused, reason, by), fully=self._fully)
 
     async def snapshots(self, run_ids: Sequence[str]) -> dict[str, RunSnapshot]:
-        """Return those of some runs that are visible, as a list shows them."""
+        """Return the snapshots of runs by the ids given, scoped and redacted. Missing and hidden runs are left out."""
 
         def read(reader: Reader) -> dict[str, RunSnapshot]:
-            found = find_each(reader, run_ids, self._find_visible)
-            states = {name: one for name, one in found.items() if isinstance(one, RunState)}
-            return dict(reader.read_all(lambda name: (name, read_snapshot(reader, states[name])), list(states)))
+            state_or_error_by_id = find_each(reader, run_ids, self._find_visible)
+            state_by_id = {
+                run_id: state for run_id, state in state_or_error_by_id.items() if isinstance(state, RunState)
+            }
+            return dict(
+                reader.read_all(lambda run_id: (run_id, read_snapshot(reader, state_by_id[run_id])), list(state_by_id))
+            )
 
-        runs = await self._engine.readers.read(read)
-        return {name: redact_model(await self._scope.run(run), fully=self._fully) for name, run in runs.items()}
+        run_by_id = await self._engine.readers.read(read)
+        return {
+            run_id: redact_model(await self._scope.run(run), fully=self._fully) for run_id, run in run_by_id.items()
+        }
 
     async def outlines(self, run_ids: Sequence[str]) -> dict[str, Outline]:
-        """Return the outlines of those of some runs that are visible, by id, with their titles redacted."""
-        found = await self._engine.readers.read(lambda reader: outlines_of(reader, run_ids)) if run_ids else []
-        return {outline.id: outline for outline in self._visible_outlines(found)}
+        """Return the outlines (short summaries) of runs by id, with redacted titles. Hidden runs are left out."""
+        outlines = await self._engine.readers.read(lambda reader: outlines_of(reader, run_ids)) if run_ids else []
+        return {outline.id: outline for outline in self._visible_outlines(outlines)}
 
     async def unfinished_children(self, run_id: str, limit: int) -> tuple[list[Outline], bool]:
-        """Return the visible ones among a run's oldest unfinished children, and whether it has more than `limit`."""
-        found = await self._engine.readers.read(lambda reader: unfinished_children(reader, run_id, limit + 1))
-        return self._visible_outlines(found[:limit]), len(found) > limit
+        """Return the outlines of a run's oldest `limit` unfinished children, and whether it has more.
+
+        Hidden children count toward the limit, but are left out of the list.
+        """
+        children = await self._engine.readers.read(lambda reader: unfinished_children(reader, run_id, limit + 1))
+        return self._visible_outlines(children[:limit]), len(children) > limit
 
     def _visible_outlines(self, outlines: Sequence[Outline]) -> list[Outline]:
         visible = (outline for outline in outlines if self._principal.sees(outline.workflow))
         return [outline._replace(title=redact_text(outline.title, fully=self._fully)) for outline in visible]
 
     def _find_visible(self, reader: Reader, run_id: str) -> RunState:
+        """Return the stored state of the run with this id or id prefix.
+
+        Raises:
+            RunNotFoundError: the run does not exist or is hidden from the principal.
+        """
         try:
             state = find_run(reader, check_run_reference(run_id))
             if self._principal.sees(state.workflow):
                 return state
-        except AmbiguousRunIdError:  # it would name hidden runs
+        except AmbiguousRunIdError:  # The error lists the matching runs, which may be hidden.
             if self._principal.workflows is None:
                 raise
         raise RunNotFoundError(run_id)
@@ -390,22 +461,33 @@ class ScopedEngine:
         return self._catalog().describe_all()
 
     def _catalog(self) -> Catalog:
+        """Return the catalog of the visible workflows. This shadows the engine's method, which other modules call."""
         return self._engine._catalog().limited_to(self._principal.workflows)
 
     async def workers(self) -> list[WorkerInfo]:
-        """Return the workers. A limited principal gets those that serve its workflows, and counts only its runs."""
+        """Return the workers.
+
+        A limited principal gets only the workers that serve its workflows. Their lists of workflows and queues, and
+        their counts of runs, leave out what is hidden.
+        """
         workers, sees = await self._engine.workers(), self._principal.sees
         if self._principal.workflows is None:
             return workers
-        runs = await self._engine.readers.read(lambda reading: count_owned(reading, sees))
-        names, own = ("workflows", "child_workflows"), {info.queue for info in self.workflows()}
-        limited = (
-            one.model_copy(update={name: tuple(filter(sees, getattr(one, name))) for name in names}) for one in workers
+        run_count_by_worker = await self._engine.readers.read(lambda reader: count_owned(reader, sees))
+        field_names, visible_queues = ("workflows", "child_workflows"), {info.queue for info in self.workflows()}
+        limited_workers = (
+            worker.model_copy(update={field: tuple(filter(sees, getattr(worker, field))) for field in field_names})
+            for worker in workers
         )
         return [
-            one.model_copy(update={"runs": runs[one.id], "queues": tuple(filter(own.__contains__, one.queues))})
-            for one in limited
-            if one.workflows or one.child_workflows
+            worker.model_copy(
+                update={
+                    "runs": run_count_by_worker[worker.id],
+                    "queues": tuple(filter(visible_queues.__contains__, worker.queues)),
+                }
+            )
+            for worker in limited_workers
+            if worker.workflows or worker.child_workflows
         ]
 
     async def workers_with_details(self) -> list[tuple[WorkerInfo, WorkerDetails]]:
@@ -414,20 +496,20 @@ class ScopedEngine:
         details_by_worker = await self._engine.readers.read(read_worker_details)
         if self._principal.workflows is not None:
             details_by_worker = {
-                key: details.limited_to(self._principal.sees) for key, details in details_by_worker.items()
+                worker_id: details.limited_to(self._principal.sees) for worker_id, details in details_by_worker.items()
             }
         # A worker that joins between the two reads may delete the row of one that has stopped.
         return [(info, details_by_worker[info.id]) for info in workers if info.id in details_by_worker]
 
     async def runs_of_worker(self, worker_id: str, limit: int) -> tuple[list[RunSnapshot], int]:
-        """Return up to `limit` of the visible runs that a worker holds, and how many there are."""
+        """Return up to `limit` of the visible runs that a worker has claimed, and the total number of such runs."""
         run_ids = await self._engine.readers.read(lambda reader: owned_run_ids(reader, worker_id, self._principal.sees))
         return list((await self.snapshots(run_ids[:limit])).values()), len(run_ids)
 
     async def schedules(self) -> list[ScheduleInfo]:
         """Return the schedules of the visible workflows, redacted."""
-        visible = [one for one in await self._engine.schedules() if self._principal.sees(one.workflow)]
-        return [redact_any(one, fully=self._fully) for one in visible]
+        visible = [schedule for schedule in await self._engine.schedules() if self._principal.sees(schedule.workflow)]
+        return [redact_any(schedule, fully=self._fully) for schedule in visible]
 
     async def schedules_with_details(self) -> list[tuple[ScheduleInfo, ScheduleDetails]]:
         """Return `schedules`, each with its details. A last run of a hidden workflow is left out."""
@@ -441,31 +523,36 @@ class ScopedEngine:
             return details._replace(last_run=redact_model(await self._scope.run(run), fully=self._fully))
 
         # A schedule may be deleted between the two reads.
-        return [(one, await to_visible(details_by_name[one.name])) for one in schedules if one.name in details_by_name]
+        return [
+            (info, await to_visible(details_by_name[info.name])) for info in schedules if info.name in details_by_name
+        ]
 
     async def queues(self) -> list[QueueHealth]:
-        """Return how the visible workflows are doing, with their errors redacted."""
+        """Return the queue health of each visible workflow, with errors scoped and redacted."""
         return self._visible_queues(await self._engine.queues())
 
     def _visible_queues(self, queues: Sequence[QueueHealth]) -> list[QueueHealth]:
-        visible = [one for one in queues if self._principal.sees(one.workflow)]
-        return [redact_model(one, fully=self._fully) for one in self._scope.without_child_errors(visible)]
+        visible = [queue for queue in queues if self._principal.sees(queue.workflow)]
+        return [redact_model(queue, fully=self._fully) for queue in self._scope.without_child_errors(visible)]
 
     async def incidents(self, workflow: str | None = None) -> tuple[list[Incident], list[QueueHealth], int]:
-        """Return the visible incidents, redacted, with `queues` and the number of running workers."""
-        names = self._principal.workflows if workflow is None else list(filter(self._principal.sees, [workflow]))
-        survey = await take_survey(self._engine.database, workflows=names)
-        queues = self._visible_queues(survey.queues)
-        found = find_incidents(replace(survey, queues=queues), is_admin=self._principal.may(Permission.WEBHOOKS))
-        redacted = [replace(one, detail=redact_text(one.detail, fully=self._fully)) for one in found]
-        return redacted, queues, len(survey.workers or ())
+        """Return the visible incidents (redacted), the queue health as in `queues`, and the number of running workers.
+
+        `workflow` narrows the report to one workflow; None means all visible workflows.
+        """
+        workflows = self._principal.workflows if workflow is None else list(filter(self._principal.sees, [workflow]))
+        health = await take_survey(self._engine.database, workflows=workflows)
+        queues = self._visible_queues(health.queues)
+        incidents = find_incidents(replace(health, queues=queues), is_admin=self._principal.may(Permission.WEBHOOKS))
+        redacted = [replace(incident, detail=redact_text(incident.detail, fully=self._fully)) for incident in incidents]
+        return redacted, queues, len(health.workers or ())
 
     async def statistics(self) -> Statistics:
         """Return the statistics of the visible workflows."""
         if self._principal.workflows is None:
             return await self._engine.statistics()
         now = self._engine.clock.now()
-        return await self._engine.readers.read(lambda reading: read_statistics(reading, now, self._principal.workflows))
+        return await self._engine.readers.read(lambda reader: read_statistics(reader, now, self._principal.workflows))
 
     async def failures(self, filter: Filter, columns: int) -> Failures:
         """Return the failure statistics of the visible workflows. The engine has already redacted their messages."""
@@ -476,13 +563,15 @@ class ScopedEngine:
         return await self._engine.histogram(self._statistics_filter(filter), columns)
 
     async def histograms(self, filters: Sequence[Filter], columns: int) -> list[Histogram]:
-        """Return several histograms: from a file in parallel, and from a server in one round trip."""
-        engine, chosen = self._engine, list(map(self._statistics_filter, filters))
+        """Return a histogram for each filter. SQLite reads them in parallel, and PostgreSQL in one round trip."""
+        engine, scoped_filters = self._engine, list(map(self._statistics_filter, filters))
         if engine.store.is_local:
-            return await asyncio.gather(*(engine.histogram(one, columns) for one in chosen))
-        given = columns, engine.store.dialect, engine.clock.now()
+            return await asyncio.gather(*(engine.histogram(scoped, columns) for scoped in scoped_filters))
+        shared_arguments = columns, engine.store.dialect, engine.clock.now()
         return await engine.readers.read(
-            lambda reader: reader.read_all(lambda one: read_histogram(reader, one, *given), chosen)
+            lambda reader: reader.read_all(
+                lambda scoped: read_histogram(reader, scoped, *shared_arguments), scoped_filters
+            )
         )
 
     def _statistics_filter(self, filter: Filter) -> Filter:
@@ -494,15 +583,19 @@ class ScopedEngine:
         """
         if filter.workflow is not None and not self._principal.sees(filter.workflow):
             self._principal.check_unlimited("count the runs of this workflow")
+        # `redact` returns the same object if it masks nothing. A count by a secret label could confirm a guess of the
+        # secret.
         if filter.labels and redact(filter.labels, fully=self._fully) is not filter.labels:
             raise InvalidOptionError("label", "is a secret, and cannot be used to count runs")
         return self._scoped_filter(filter)
 
     def _scoped_filter(self, filter: Filter) -> Filter:
+        """Return a filter that also requires a visible workflow."""
         workflows = self._principal.workflows
         if workflows is None or filter.workflow in workflows:
             return filter
-        if filter.workflow is None and len(workflows) == 1:  # an index orders the runs of a single workflow
+        # Prefer the filter for a single workflow, because an index has its runs in order.
+        if filter.workflow is None and len(workflows) == 1:
             return replace(filter, workflow=next(iter(workflows)))
         return replace(filter, workflows=workflows)
 
@@ -517,30 +610,41 @@ class ScopedEngine:
             # Omit a run that matches only on redacted text, or a secret could be guessed letter by letter.
             return visible if visible is run or _matches(visible, filter) else None
 
-        return await _next_visible_page(cursor, lambda at: self._engine.list_runs(scoped, limit, at), to_visible)
+        return await _next_visible_page(
+            cursor, lambda page_cursor: self._engine.list_runs(scoped, limit, page_cursor), to_visible
+        )
 
     async def requests(self, filter: RequestFilter, limit: int, cursor: str | None) -> Page[Request]:
-        """Return a page of requests, like `list_runs`. The principal's own list has only what its roles may answer."""
-        chosen = filter.workflows
+        """Return a page of visible requests, redacted. A page before the last may have fewer items than `limit`.
+
+        If the filter asks for the principal's own requests, those that its roles may not answer are left out.
+        """
+        requested_workflows = filter.workflows
         workflows = (
             self._principal.workflows
-            if chosen is None
-            else frozenset(one for one in chosen if self._principal.sees(one))
+            if requested_workflows is None
+            else frozenset(name for name in requested_workflows if self._principal.sees(name))
         )
         scoped = replace(filter, strict=self._principal.strict, workflows=workflows)
-        is_own = filter.person is not None and identity(filter.person) == identity(self._principal.name)
+        is_own_inbox = filter.person is not None and identity(filter.person) == identity(self._principal.name)
 
         async def to_visible(request: Request) -> Request | None:
-            is_listed = not is_own or self._principal.may(permission_to_answer(request.kind))
+            is_listed = not is_own_inbox or self._principal.may(permission_to_answer(request.kind))
             return redact_request(request, fully=self._fully) if is_listed else None
 
-        return await _next_visible_page(cursor, lambda at: self._engine.requests(scoped, limit, at), to_visible)
+        return await _next_visible_page(
+            cursor, lambda page_cursor: self._engine.requests(scoped, limit, page_cursor), to_visible
+        )
 
 
 async def _next_visible_page(
     cursor: str | None, read: Callable[[str | None], Awaitable[Page[T]]], to_visible: Callable[[T], Awaitable[T | None]]
 ) -> Page[T]:
-    """Return the next page with a visible item, or an empty one with a cursor after `_MAX_PAGES_SCANNED` pages."""
+    """Read pages from `cursor` on until one has a visible item, and return its visible items.
+
+    `to_visible` returns an item as the principal may see it, or None to omit it. After `_MAX_PAGES_SCANNED` pages
+    without a visible item, the result is an empty page with a cursor, from which the client can continue.
+    """
     for _ in range(_MAX_PAGES_SCANNED):
         page = await read(cursor)
         items = [visible for item in page.items if (visible := await to_visible(item)) is not None]
@@ -552,9 +656,9 @@ async def _next_visible_page(
 
 def _matches(run: RunSnapshot, filter: Filter) -> bool:
     """Return whether a redacted run still matches the labels and the text of a filter."""
-    parts = [run.id, run.title, run.workflow, in_words(run.workflow), run.progress.message or ""]
-    parts += [*run.labels, *run.labels.values()]
+    searched_texts = [run.id, run.title, run.workflow, in_words(run.workflow), run.progress.message or ""]
+    searched_texts += [*run.labels, *run.labels.values()]
     if run.error is not None:
-        parts += [run.error.type, run.error.message]
+        searched_texts += [run.error.type, run.error.message]
     has_labels = all(run.labels.get(name) == value for name, value in (filter.labels or {}).items())
-    return has_labels and any((filter.text or "").lower() in part.lower() for part in parts)
+    return has_labels and any((filter.text or "").lower() in text.lower() for text in searched_texts)

@@ -1,4 +1,9 @@
-"""Browser sessions: the cookie and its lifetime."""
+"""Browser sessions for the console: the session cookie, signing in and out, and expiry.
+
+The cookie holds a random secret, and the database stores only its hash (`_services/accounts/sessions.py`), so every
+server of one database recognizes a session. A session ends at sign-out, `ABSOLUTE` after sign-in, or after `IDLE`
+without a request. `Authenticator` calls `Sessions.find` for each request that has no token.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +24,9 @@ if TYPE_CHECKING:
     from osprotocol._services.services import Services
 
 ABSOLUTE = timedelta(days=7)
+"""The lifetime of a session, however active it is."""
 IDLE = timedelta(hours=12)
+"""How long a session may go unused."""
 SIGN_IN_LINK_LIFETIME = timedelta(minutes=30)
 """How long a sign-in link is valid."""
 
@@ -31,7 +38,7 @@ class Sessions:
         services: stores the sessions.
         settings: the server's settings.
         clock: decides when sessions expire.
-        on_close: called after a session is ended.
+        on_close: called after a session is ended, so that its live streams check their rights and stop.
     """
 
     def __init__(
@@ -43,28 +50,34 @@ class Sessions:
         self._port, self._public_port, self._suffix = settings.port, settings.public_port, settings.cookie_suffix
         self._secure = (settings.public_url or "").lower().startswith("https:")
         self._cookie: dict[str, Any] = {"path": "/", "secure": self._secure, "httponly": True, "samesite": "strict"}
+        """The attributes of the cookie, which must be the same for setting and deleting it."""
 
     def cookie_name(self, connection: HTTPConnection) -> str:
         """Return the cookie's name. On plain HTTP it includes the port, because all ports of a host share cookies."""
         if self._secure:
+            # Browsers accept a "__Host-" cookie only over HTTPS and only for this exact host, so a subdomain cannot set
+            # it.
             return f"__Host-osp_session{self._suffix}"
+        # ASGI gives the listening address as (host, port), or None.
         server = connection.scope.get("server")
         return f"osp_session_{self._public_port or (server[1] if server else None) or self._port}{self._suffix}"
 
     async def find(self, connection: HTTPConnection) -> BrowserSession | None:
         """Return the session of a request's cookie and record its use; None if there is no valid one."""
+        # The store checks the absolute lifetime, and this method checks the idle time.
         secret = connection.cookies.get(self.cookie_name(connection))
         session = await self._services.sessions.find(secret) if secret and len(secret) <= 200 else None
         if session is None:
             return None
         is_idle = to_datetime(self._clock.now()) - session.seen_at >= IDLE
-        with suppress(StoreError):  # reads keep working while the store rejects writes
+        # Ignore a failed write, so that users can still read while the store rejects writes.
+        with suppress(StoreError):
             sessions = self._services.sessions
             await (sessions.close(session.hash) if is_idle else sessions.touch(session.hash, session.seen_at))
         return None if is_idle else session
 
     async def open(self, connection: HTTPConnection, response: Response, name: str) -> None:
-        """Sign a user in: end the browser's previous session and set a new cookie.
+        """Sign in the user `name`: end the browser's previous session, and set a new cookie on the response.
 
         Survives a crash: the session is stored before the cookie is sent.
         """
