@@ -1,4 +1,10 @@
-"""`AppriseSender`: sends messages through Apprise, to chats, phones and many other services."""
+"""Sends notifications through Apprise, a library that reaches chats, phones and many other services.
+
+A channel is configured with an Apprise URL, whose scheme selects the *plugin* for a service. In that URL, ``{to}``
+stands for the recipient's address and ``{link}`` for the link of the message. Messages contain text that runs and
+people wrote, so this module escapes the text for the service, and shortens it to the service's limits without cutting
+the link.
+"""
 
 from __future__ import annotations
 
@@ -23,35 +29,40 @@ if TYPE_CHECKING:
 
 _TIMEOUT_S: Final = 30.0
 _STATUS_CODE: Final = re.compile(r"error=(\d{3})\b")
+"""Finds the HTTP status of a failed request in a log line of Apprise."""
 _MARKDOWN_PLUGINS: Final = ("discord", "guilded", "mattermost", "rocketchat", "ryver", "webexteams", "workflows")
-"""Plugins of chats that render Markdown in any message and honour its backslash. ``workflows`` is Microsoft Teams."""
+"""The plugins for chats that render Markdown in every message and honor backslash escapes.
+
+``workflows`` is Microsoft Teams.
+"""
 _TITLE_SEPARATOR_CHARACTERS: Final = 16
-"""The most that Apprise puts around a title which becomes part of the body."""
+"""The most characters that Apprise puts around a title when it merges the title into the body."""
 
 
 class AppriseSender:
-    """Sends to one service through Apprise.
+    """Sends notifications to one service through Apprise.
 
     Args:
-        settings: with an Apprise URL.
-        proxy: for services that are called by HTTP, in place of that of the environment.
+        settings: the channel's settings, which have the Apprise URL.
+        proxy: the proxy for services that are called by HTTP; None uses the proxy of the environment.
 
     Raises:
         MissingExtraError: Apprise is not installed.
-        InvalidOptionError: Apprise does not know the URL. The error does not repeat the URL.
+        InvalidOptionError: Apprise does not know the URL. The error does not repeat the URL, which contains secrets.
     """
 
     def __init__(self, settings: ChannelSettings, proxy: OutgoingProxy | None = None) -> None:
         require_extra("notify", settings.source)
         import apprise
 
-        # Its log records contain addresses, and would reach the root logger's handlers.
+        # Apprise's log records contain addresses, so they must not reach the root logger's handlers.
         apprise.logger.propagate = False
         self._url, self._proxy = settings.url, proxy
         self._asset = apprise.AppriseAsset(app_id="osprotocol", http_redirects=False)
         with warnings.catch_warnings():
-            warnings.simplefilter("ignore", DeprecationWarning)  # from standard library modules that it imports
+            warnings.simplefilter("ignore", DeprecationWarning)  # Apprise imports deprecated standard library modules.
             plugins = apprise.NotificationManager()  # type: ignore[no-untyped-call]
+            # The URL is incomplete without a recipient's address, so only its scheme can be checked.
             if "{to}" in self._url:
                 is_known = self._url.partition("://")[0].lower() in plugins
             else:
@@ -61,6 +72,7 @@ class AppriseSender:
             raise InvalidOptionError(settings.source, f"is not a URL that Apprise knows; {advice}")
 
     def _client(self, to: str, link: str) -> Apprise | None:
+        """Return an Apprise client for the URL with its placeholders filled in; None if Apprise rejects that URL."""
         import apprise
 
         url = self._url.replace("{to}", quote(to, safe="")).replace("{link}", quote(link, safe=""))
@@ -68,10 +80,10 @@ class AppriseSender:
         return client if client.add(url) else None
 
     def send(self, to: str, message: NotificationMessage) -> str | None:
-        """Send a message, blocking; return why that failed, or None.
+        """Send a message to the address `to`, blocking. Return why sending failed, or None on success.
 
         Raises:
-            RetryLaterError: it failed, and the service has said when to try again.
+            RetryLaterError: sending failed, and the service has said when to try again.
         """
         from apprise import NotifyFormat
 
@@ -80,15 +92,21 @@ class AppriseSender:
         client = self._client(to, message.link)
         if client is None:
             return "the service does not accept this address"
+        # A client is a list of plugin instances, one for each URL that was added. This client has exactly one.
         title, body = _title_and_body(message, client[0])
         with watch_requests(self._proxy) as watch:
             result = client.notify(body, title=title, body_format=NotifyFormat.TEXT, timeout=_TIMEOUT_S)
+        # Apprise's result is truthy if the message was sent.
         if result:
             return None
         # Report only status codes: the rest of the log may contain secrets.
-        codes = [found[1] for entry in result.logs() if (found := _STATUS_CODE.search(entry.message))]
+        status_codes = [
+            status_match[1] for entry in result.logs() if (status_match := _STATUS_CODE.search(entry.message))
+        ]
         problem = (
-            f"the service answered {codes[-1]}" if codes else "the service did not answer, or rejected the message"
+            f"the service answered {status_codes[-1]}"
+            if status_codes
+            else "the service did not answer, or rejected the message"
         )
         if watch.wait_us:
             raise RetryLaterError(problem, watch.wait_us)
@@ -96,29 +114,43 @@ class AppriseSender:
 
 
 def _title_and_body(message: NotificationMessage, service: NotifyBase) -> tuple[str, str]:
-    """Return title and body, escaped and within the limits of the service."""
+    """Return the title and the body to send, escaped and within the limits of the service.
+
+    The body is the first of these that applies:
+
+    - the whole text, if the URL tells Apprise to split long texts into several messages;
+    - the text, shortened as far as necessary;
+    - a single line with the subject and the link, for a service that takes no more than that.
+    """
     from apprise import OverflowMode
 
-    in_title, in_body = _escapes(service)
+    escape_title, escape_body = _escapes(service)
     subject = message.subject
+    # A limit of 0 means that the service has no titles, and Apprise merges the title into the body. Escaping makes a
+    # text longer, so the limit is checked on the escaped subject.
     if (limit := service.title_maxlen) > 0:
-        subject = cut(subject, longest(len(subject), lambda kept: _length(in_title(cut(subject, kept))) <= limit))
-    title = in_title(subject)
+        subject = cut(
+            subject, longest(len(subject), lambda characters: _length(escape_title(cut(subject, characters))) <= limit)
+        )
+    title = escape_title(subject)
     if service.overflow_mode == OverflowMode.SPLIT:  # the URL asks for several messages
-        return title, message.escaped(in_body).text
-    short = shortened(message, lambda one: _fits(service, title, one.escaped(in_body).text))
-    if short is not None:
-        return title, short.escaped(in_body).text
+        return title, message.escaped(escape_body).text
+    shortened_message = shortened(message, lambda candidate: _fits(service, title, candidate.escaped(escape_body).text))
+    if shortened_message is not None:
+        return title, shortened_message.escaped(escape_body).text
 
-    def line(kept: int) -> str:
-        return f"{in_body(cut(message.subject, kept))} {message.link}".lstrip()
+    def single_line(characters: int) -> str:
+        return f"{escape_body(cut(message.subject, characters))} {message.link}".lstrip()
 
+    # The line begins with the subject, so a title in the body would only repeat it.
     title = "" if _has_title_in_body(service) else title
-    return title, line(longest(len(message.subject), lambda kept: _fits(service, title, line(kept))))
+    return title, single_line(
+        longest(len(message.subject), lambda characters: _fits(service, title, single_line(characters)))
+    )
 
 
 def _escapes(service: NotifyBase) -> tuple[Callable[[str], str], Callable[[str], str]]:
-    """Return the functions with which the service shows a text literally, in the title and in the body."""
+    """Return the two functions that escape the title and the body, so that the service shows them literally."""
     from apprise import NotifyFormat
 
     plugin = type(service).__module__.rpartition(".")[2]
@@ -130,29 +162,34 @@ def _escapes(service: NotifyBase) -> tuple[Callable[[str], str], Callable[[str],
     def escape(text: str) -> str:
         return markdown(break_markup(text))
 
+    # `resolve_format` returns the format in which Apprise will send plain text. If that is plain text too, Apprise
+    # escapes nothing.
     if service.resolve_format(NotifyFormat.TEXT) == NotifyFormat.TEXT:
         return escape, escape
-    # Apprise escapes the body for another format, and the title only where that becomes part of the body.
+    # When Apprise converts to another format, it escapes the body itself. It escapes the title only if the title is
+    # merged into the body.
     return escape if service.title_maxlen else break_markup, break_markup
 
 
 def _fits(service: NotifyBase, title: str, body: str) -> bool:
-    """Return whether a service takes a message whole, after Apprise has converted it to the service's format."""
+    """Return whether a message is within a service's limits, after Apprise has converted it to the service's format."""
     from apprise import NotifyFormat
     from apprise.conversion import convert_between
 
     convert = partial(convert_between, NotifyFormat.TEXT, service.resolve_format(NotifyFormat.TEXT))
-    length, lines = _length(convert(body.rstrip())), body.rstrip().count("\n") + 1
+    length, line_count = _length(convert(body.rstrip())), body.rstrip().count("\n") + 1
     if title and _has_title_in_body(service):
-        length, lines = length + _length(convert(title)) + _TITLE_SEPARATOR_CHARACTERS, lines + 1
-    has_too_many_lines = 0 < service.body_max_line_count < lines
+        length, line_count = length + _length(convert(title)) + _TITLE_SEPARATOR_CHARACTERS, line_count + 1
+    # A limit of 0 means no limit. `overflow_buffer` is room in the body that the plugin reserves for its own text.
+    has_too_many_lines = 0 < service.body_max_line_count < line_count
     return not has_too_many_lines and not 0 < service.body_maxlen < length + service.overflow_buffer
 
 
 def _has_title_in_body(service: NotifyBase) -> bool:
+    """Return whether the title counts toward the limit of the body, as it does for a service without titles."""
     return bool(service.title_maxlen <= 0 or service.overflow_amalgamate_title)
 
 
 def _length(text: str) -> int:
-    """In UTF-16 code units, as many services count: an emoji is two."""
+    """Return the length in UTF-16 code units, as many services count it: an emoji counts as two."""
     return len(text.encode("utf-16-le", "surrogatepass")) // 2

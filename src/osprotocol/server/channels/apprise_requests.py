@@ -1,8 +1,9 @@
-"""Gives the HTTP requests of Apprise a proxy, and reads ``Retry-After`` in their responses.
+"""Sends Apprise's HTTP requests through a proxy, and reads ``Retry-After`` from their responses.
 
-Apprise has no option for either: its plugins call ``requests.post``. Changing the environment would also redirect the
-requests of steps, so `Session.request` is wrapped, and the wrapper acts only inside `watch_requests`. Import this only
-after `require_extra("notify", ...)`.
+Apprise has no option for either: its plugins call ``requests.post`` directly. Setting the proxy in the environment
+would also redirect the requests that steps make. So importing this module patches `Session.request` for the whole
+process, with a wrapper that acts only inside a `watch_requests` block. Import it only after `require_extra("notify",
+...)`, because the package ``requests`` comes with that extra.
 """
 
 from __future__ import annotations
@@ -23,10 +24,11 @@ from osprotocol.server.outbound.proxy import OutgoingProxy, proxy_for
 
 @dataclass
 class Watch:
-    """The requests of one notification.
+    """The state that the HTTP requests of one notification share.
 
     Attributes:
-        wait_us: how long the last response asked to wait.
+        proxy: the proxy to use; None leaves the choice to the environment.
+        wait_us: the ``Retry-After`` of the last response; 0 if it had none.
     """
 
     proxy: OutgoingProxy | None
@@ -39,6 +41,7 @@ _original = Session.request
 
 @wraps(_original)
 def _request(self: Session, method: Any, url: Any, *args: Any, **options: Any) -> Response:
+    """Replace `Session.request`. Outside a `watch_requests` block, only call the original."""
     watch = _current.get()
     if watch is None:
         return _original(self, method, url, *args, **options)
@@ -54,7 +57,10 @@ Session.request = _request  # type: ignore[method-assign]
 
 @contextmanager
 def watch_requests(proxy: OutgoingProxy | None) -> Iterator[Watch]:
-    """Apply to the requests of the block, also in the threads to which Apprise passes its context."""
+    """Send the block's HTTP requests through `proxy`, and record their ``Retry-After`` in the yielded object.
+
+    This includes the requests in Apprise's own threads, to which Apprise passes the context variables.
+    """
     watch = Watch(proxy)
     token = _current.set(watch)
     try:

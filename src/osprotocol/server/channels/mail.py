@@ -1,4 +1,9 @@
-"""`Mail`: sends messages by SMTP."""
+"""Sends notifications as e-mail, over SMTP.
+
+A mail channel is configured with an ``smtp://`` or ``smtps://`` URL. Each message gets a connection of its own, which
+is encrypted if the mail server can do so. Encryption is required with ``smtps://`` or port 465, and whenever a password
+goes to another machine. `Channels` calls `Mail.send` in a thread, and the text of a failure is shown to users.
+"""
 
 from __future__ import annotations
 
@@ -24,28 +29,30 @@ from osprotocol.server.channels.messages import NotificationMessage
 from osprotocol.server.settings import ChannelSettings
 
 _TIMEOUT_S: Final = 15.0
-"""For each step of the SMTP session."""
+"""The timeout for each network operation of the SMTP session, not for the whole session."""
 _EXAMPLE: Final = "use smtps://USER:PASSWORD@HOST?from=ADDRESS"
 _POLICY: Final = policy.default.clone(refold_source="none")
+"""Leaves raw headers as they are, so that the subject from `_encoded` is not decoded and folded again."""
 _RECIPIENT: Final = re.compile(r'(?!.*=\?)[^\s@<>,;:"()\\]+@[^\s@<>,;:"()\\]+')
-"""One address, without a display name or an encoded word."""
+"""Matches a single address, without a display name or an encoded word (``=?utf-8?...?=``, RFC 2047)."""
 _REPLY_CHARACTERS: Final = 200
 _TLS_PORT: Final = 465
 _CONTINUE: Final = 334
+"""The SMTP reply code with which the server asks for the next part of the credentials."""
 _AUTHENTICATED: Final = 235
 _NO_BASIC_AUTH: Final = re.compile(rb"\b5\.7\.(30|139)\b")
-"""The status codes with which Microsoft 365 says that it takes no passwords."""
+"""The status codes with which Microsoft 365 says that it accepts no passwords."""
 
 
 class _UnsupportedError(Exception):
-    """The mail server lacks something. The text is worded for users."""
+    """The mail server lacks a feature that sending requires. The message is worded for users."""
 
 
 class Mail:
     """Sends through one mail server.
 
     Args:
-        settings: with a URL such as ``smtps://user:password@smtp.example.org?from=runs@example.org``.
+        settings: has a URL such as ``smtps://user:password@smtp.example.org?from=runs@example.org``.
 
     Raises:
         InvalidOptionError: the URL is not valid, or names no sender. The error does not repeat the URL.
@@ -53,28 +60,34 @@ class Mail:
 
     def __init__(self, settings: ChannelSettings) -> None:
         try:
-            parts = urlsplit(settings.url)
-            port, host = parts.port, parts.hostname
+            url_parts = urlsplit(settings.url)
+            port, host = url_parts.port, url_parts.hostname
         except ValueError:
             port, host = None, None
-            parts = urlsplit("")
-        if host is None or parts.path not in ("", "/"):
+            url_parts = urlsplit("")
+        if host is None or url_parts.path not in ("", "/"):
             raise InvalidOptionError(
                 settings.source,
                 f"is not the URL of a mail server; {_EXAMPLE}, and percent-encode / ? # in the password",
             )
         self._host, self._is_loopback = host, is_loopback(host)
-        self._is_secure = parts.scheme.lower() == "smtps" or port == _TLS_PORT
-        self._user, self._password = unquote(parts.username or ""), unquote_to_bytes(parts.password or "")
+        # Whether the URL demands TLS, even on this machine.
+        self._is_secure = url_parts.scheme.lower() == "smtps" or port == _TLS_PORT
+        self._user, self._password = unquote(url_parts.username or ""), unquote_to_bytes(url_parts.password or "")
+        # The standard ports: 587 for submission with a sign-in, 25 for a relay without one.
         self._port = port or (_TLS_PORT if self._is_secure else 587 if self._user else 25)
-        query = {name: value for name, _, value in (one.partition("=") for one in parts.query.split("&")) if value}
+        # `parse_qsl` would turn the plus sign of an address such as runs+test@example.org into a space.
+        query = {
+            name: value for name, _, value in (pair.partition("=") for pair in url_parts.query.split("&")) if value
+        }
+        # `_sender` is the From header, which may have a display name. `_from` is the bare address in it.
         self._sender = _sender_in(query["from"]) if "from" in query else self._user
         self._from = parseaddr(self._sender)[1]
         if "@" not in self._from or not _is_valid_sender(self._sender) or query.keys() - {"from"}:
             raise InvalidOptionError(settings.source, f"has no sender; {_EXAMPLE}")
 
     def send(self, to: str, message: NotificationMessage) -> str | None:
-        """Send a message, blocking; return why that failed, or None."""
+        """Send a message to the address `to`, blocking. Return why sending failed, or None on success."""
         if not _RECIPIENT.fullmatch(to) or has_invisible(to):  # the address of an SSO account is not validated earlier
             return "this is not an e-mail address"
         mail = self.message(to, message)
@@ -86,12 +99,14 @@ class Mail:
                 with suppress(smtplib.SMTPException, OSError):
                     server.quit()
             return None
+        # The order matters: this is a subclass of `SMTPResponseException`, and every SMTP error is an `OSError`.
         except smtplib.SMTPAuthenticationError as error:
             if _NO_BASIC_AUTH.search(error.smtp_error if isinstance(error.smtp_error, bytes) else b""):
                 advice = "if Microsoft 365 has passwords for SMTP turned off, send through a connector or Graph"
                 return f"the mail server rejects the sign-in ({error.smtp_code}); {advice}"
             return f"the mail server rejects the user name or password ({error.smtp_code})"
         except smtplib.SMTPRecipientsRefused as error:
+            # `error.recipients` maps the only recipient to the code and the text of the server's reply.
             return f"the mail server rejects the address ({self._reply(*next(iter(error.recipients.values())))})"
         except smtplib.SMTPResponseException as error:
             return f"the mail server answered {self._reply(error.smtp_code, error.smtp_error)}"
@@ -104,7 +119,10 @@ class Mail:
             return f"no connection to the mail server ({reason})"
 
     def _reply(self, code: int, text: bytes | str) -> str:
-        """Return a refusal in one line. It may quote the message, whose links are secret."""
+        """Format an error reply of the mail server as one short line.
+
+        The line is redacted, because a reply may quote the password, or the message with its secret links.
+        """
         line = " ".join((text.decode("utf-8", "replace") if isinstance(text, bytes) else text).split())
         if self._password:
             line = line.replace(self._password.decode("utf-8", "replace"), MASK)
@@ -124,47 +142,55 @@ class Mail:
         return server
 
     def _open(self) -> smtplib.SMTP:
+        """Open the connection, with TLS from the first byte if the URL demands TLS and the port speaks it."""
         if self._is_secure:
             try:
                 context = ssl.create_default_context()
                 return smtplib.SMTP_SSL(self._host, self._port, timeout=_TIMEOUT_S, context=context)
             except ssl.SSLError as error:
-                # A port such as 587 greets in plain text. `_start_tls` then insists on encryption.
+                # These two errors mean that the port greets in plain text, as 587 does. Connect without TLS then;
+                # `_start_tls` will insist on encryption.
                 if error.reason not in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE"):
                     raise
         return smtplib.SMTP(self._host, self._port, timeout=_TIMEOUT_S)
 
     def _start_tls(self, server: smtplib.SMTP) -> None:
-        """Encrypt the connection if the server can.
+        """Upgrade a plain connection with STARTTLS, if the server offers that.
 
         Raises:
-            _UnsupportedError: it cannot, and the URL or a password for another machine requires it.
+            _UnsupportedError: the server does not offer it, but the URL demands TLS or a password would go to another
+                machine.
         """
-        is_local = self._is_loopback and not self._is_secure
+        is_tls_optional = self._is_loopback and not self._is_secure
         if not server.has_extn("starttls"):
-            if self._is_secure or (self._user and not is_local):
+            if self._is_secure or (self._user and not is_tls_optional):
                 unsent = "the password" if self._user else "the message"
                 raise _UnsupportedError(f"the mail server offers no encryption, so {unsent} was not sent")
             return
         context = ssl.create_default_context()
-        if is_local:  # plain text would do here, and a local server has no certificate for this name
+        if is_tls_optional:  # a local server has no certificate for this name
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         try:
             server.starttls(context=context)
         except smtplib.SMTPResponseException:
-            if not is_local:
+            if not is_tls_optional:
                 raise
+        # After STARTTLS, SMTP requires a new greeting, and the server may then offer other features.
         server.ehlo_or_helo_if_needed()
 
     def _log_in(self, server: smtplib.SMTP) -> None:
-        """Authenticate. `smtplib` can send only ASCII, while credentials are UTF-8 (RFC 4616)."""
-        user, offered = self._user.encode(), server.esmtp_features.get("auth", "").upper().split()
-        if (user + self._password).isascii() and {"PLAIN", "LOGIN", "CRAM-MD5"} & set(offered):
+        """Sign in with the user name and password of the URL.
+
+        Credentials are UTF-8 (RFC 4616), but `smtplib` can send only ASCII. For other credentials, the AUTH exchange is
+        done here by hand.
+        """
+        user, offered_mechanisms = self._user.encode(), server.esmtp_features.get("auth", "").upper().split()
+        if (user + self._password).isascii() and {"PLAIN", "LOGIN", "CRAM-MD5"} & set(offered_mechanisms):
             server.login(self._user, self._password.decode())
             return
-        if "PLAIN" in offered:
+        if "PLAIN" in offered_mechanisms:
             mechanism, answers = "PLAIN", [b"\0" + user + b"\0" + self._password]
-        elif "LOGIN" in offered:
+        elif "LOGIN" in offered_mechanisms:
             mechanism, answers = "LOGIN", [user, self._password]
         else:
             raise _UnsupportedError("the mail server offers no sign-in with a password (AUTH PLAIN or LOGIN)")
@@ -176,35 +202,46 @@ class Mail:
             raise smtplib.SMTPAuthenticationError(code, reply)
 
     def message(self, to: str, message: NotificationMessage) -> EmailMessage:
-        """Return the message as mail. Mails about one request share a thread; a resent one has the same id."""
+        """Build the e-mail for a message, with a plain-text and an HTML body.
+
+        Mails to one recipient about one request form a thread. The ``Message-ID`` of the first mail depends only on the
+        request and the recipient. So later mails can refer to it although it is not stored, and a resent first mail has
+        the same id.
+        """
         mail = EmailMessage(_POLICY)
         mail.set_raw("Subject", _encoded(f"Re: {message.subject}" if message.is_reply else message.subject))
         mail["From"], mail["To"] = self._sender, to
         mail["Date"] = format_datetime(to_datetime(message.at))
+        # This header tells mail systems not to send automatic replies, such as out-of-office notes (RFC 3834).
         mail["Auto-Submitted"] = "auto-generated"
         domain = self._from.rpartition("@")[2]
-        root = f"<{message.thread}.{_short_hash(to)}@{domain}>"
+        thread_root_id = f"<{message.thread}.{_short_hash(to)}@{domain}>"
         if message.thread and not message.is_reply:
-            mail["Message-ID"] = root
+            mail["Message-ID"] = thread_root_id
         else:
             mail["Message-ID"] = f"<{message.at}.{_short_hash(to + message.subject)}@{domain}>"
         if message.is_reply:
-            mail["In-Reply-To"] = mail["References"] = root
+            mail["In-Reply-To"] = mail["References"] = thread_root_id
         mail.set_content(message.text)
         mail.add_alternative(message.html, subtype="html")
         return mail
 
 
 def _sender_in(value: str) -> str:
-    """Decode the sender in a URL. A plus sign is a space in the display name, and itself in the address."""
+    """Decode the ``from`` parameter of a URL.
+
+    A plus sign means a space in the display name, but stays a plus sign in the address: ``My+App<runs+x@example.org>``
+    becomes ``My App<runs+x@example.org>``.
+    """
     name, *address = re.split("(?i)<|%3C", value, maxsplit=1)
     return f"{unquote_plus(name)}<{unquote(address[0])}" if address else unquote(value)
 
 
 def _encoded(subject: str) -> str:
-    """Return a raw header value that a mail client decodes to exactly this text.
+    """Return a raw Subject header that a mail client decodes to exactly this text.
 
-    `EmailMessage` would decode anything that looks like an encoded word, and write out the line breaks in it.
+    Assigning the subject to an `EmailMessage` is not safe: it would decode anything that looks like an encoded word,
+    and write out the line breaks that are hidden in it.
     """
     is_plain = subject.isascii() and subject.isprintable() and "=?" not in subject
     return Header(subject, "us-ascii" if is_plain else "utf-8", header_name="Subject").encode()

@@ -1,4 +1,9 @@
-"""Keeps text literal in chats, which read mentions, links and Markdown in what Apprise sends as plain text."""
+"""Escapes text so that a chat shows it literally.
+
+Chats interpret mentions, links and Markdown even in what Apprise sends as plain text. Without escaping, a prompt that a
+run wrote could notify ``@everyone``, or hide a URL behind a harmless label. `apprise.py` chooses which of the two
+functions a service needs.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +11,7 @@ import re
 from typing import Final
 
 _BREAK: Final = "\u200b"
-"""A zero-width space: it does not show, and no chat reads markup across it."""
+"""A zero-width space. It is invisible, and no chat reads markup across it."""
 _BREAK_AFTER: Final = re.compile(
     r"""
       (?<![A-Za-z0-9])@(?=\S)               # a mention
@@ -18,6 +23,7 @@ _BREAK_AFTER: Final = re.compile(
     """,
     re.VERBOSE | re.IGNORECASE,
 )
+"""Matches each character after which `_BREAK` is inserted."""
 _MARKDOWN: Final = re.compile(
     r"""
       (?P<url>\bhttps?://[\w./?=&%\#:+-]+)
@@ -26,26 +32,30 @@ _MARKDOWN: Final = re.compile(
     """,
     re.VERBOSE | re.MULTILINE,
 )
+"""Matches what `escape_markdown` looks at, with one alternative on each line.
+
+- ``url``: a plain URL, which is matched only so that nothing inside it is escaped.
+- ``block``: a character that would begin a heading or a list, after the indentation or number in ``before``.
+- Otherwise, a character of inline markup, or the ampersand of an HTML entity.
+"""
 
 
 def break_markup(text: str) -> str:
-    """Text that looks the same, and has no mention, tag or masked link in any chat."""
+    """Insert zero-width spaces, so that the text looks the same but has no mention, tag or labeled link in any chat."""
     return _BREAK_AFTER.sub(rf"\g<0>{_BREAK}", text)
 
 
 def escape_markdown(text: str, *, less_than: str = r"\<") -> str:
-    """Text that Markdown shows as it is. A plain URL stays a link to where it says.
+    """Escape text with backslashes, so that Markdown shows it literally. A plain URL is left alone, and stays a link.
 
-    Args:
-        text: the text.
-        less_than: what to write for ``<``.
+    `less_than` is what to write for ``<``.
     """
 
-    def escaped(found: re.Match[str]) -> str:
-        if found["url"]:
-            return found[0]
-        if found["block"]:
-            return f"{found['before']}\\{found['block']}"
-        return less_than if found[0] == "<" else f"\\{found[0]}"
+    def escaped(match: re.Match[str]) -> str:
+        if match["url"]:
+            return match[0]
+        if match["block"]:
+            return f"{match['before']}\\{match['block']}"
+        return less_than if match[0] == "<" else f"\\{match[0]}"
 
     return _MARKDOWN.sub(escaped, text)

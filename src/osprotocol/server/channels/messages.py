@@ -1,4 +1,12 @@
-"""The text of notifications. A message has the prompt and what approvers changed, but not the whole payload."""
+"""Writes the text of notifications, in a form that every channel can send.
+
+`compose_message` turns a *digest* (everything that is due at one address) into a `NotificationMessage`. A digest holds
+three kinds of items: open requests, results of runs that the recipient started (or of requests in those runs), and
+problems such as failed runs. A single item gets a message of its own, and several get a message with lists.
+
+A message has a request's prompt and what approvers changed, but not the whole payload. Pass all text that runs or
+people wrote through `clean`. Instants are microseconds since the epoch.
+"""
 
 from __future__ import annotations
 
@@ -30,22 +38,27 @@ _MAX_SUBJECT_CHARACTERS: Final = 100
 _MAX_PROMPT_CHARACTERS: Final = 2_000
 _MAX_CHANGE_CHARACTERS: Final = 900
 _SOON: Final = timedelta(days=6)
+"""An instant that is less than this far ahead is named by its weekday, and a later one by its date."""
 _PAGE: Final = Markup(
     '<!doctype html><html><head><meta charset="utf-8"></head><body style="font: 16px/1.5 sans-serif; max-width: 40em">'
     '{}<p><a href="{}" style="display: inline-block; padding: .5em 1em; border-radius: 6px; background: #1f5fbf; '
     'color: #fff; text-decoration: none">{}</a></p><p style="color: #555; font-size: 14px">{}</p></body></html>'
 )
+"""The HTML body. Its placeholders are the paragraphs, the link, the link's label and the notes.
+
+`Markup.format` and `Markup.join` escape their arguments, except those that have an ``__html__`` method.
+"""
 _PARAGRAPH: Final = Markup('<p style="white-space: pre-wrap">{}</p>')
 _LINK: Final = Markup('<a href="{}">{}</a>')
 
 
 class Listing(NamedTuple):
-    """A list of requests or results in a digest.
+    """A paragraph that lists requests, results or problems.
 
     Attributes:
-        title: of the list.
-        lines: the text and the link of each of the first items; "" for no link.
-        more: the number of items that are not listed.
+        title: the line above the list.
+        lines: the text and the link of each listed item; the link is "" if the item has none.
+        more: the number of further items, which are not listed.
     """
 
     title: str
@@ -67,7 +80,12 @@ class Listing(NamedTuple):
 
 
 class Prompt(NamedTuple):
-    """What a request asks, and a summary of what approvers have changed since; None if nothing."""
+    """A paragraph with the prompt of a request.
+
+    Attributes:
+        text: what the request asks.
+        changes: a summary of the edits that approvers have made to the payload; None if there are none.
+    """
 
     text: str
     changes: str | None
@@ -80,16 +98,17 @@ Paragraph = str | Prompt | Listing
 
 
 class NotificationMessage(NamedTuple):
-    """A message to one address.
+    """A message to one address, before a channel has formatted it.
 
     Attributes:
-        subject: one line.
+        subject: a single line.
         paragraphs: the body before the link.
+        link: the URL of the console page that the message leads to.
         button: the label of the link.
-        notes: the lines after the link.
-        at: when it is sent.
-        thread: the id of the request that it is about; "" for several, or none.
-        is_reply: an earlier message was sent about that request.
+        notes: the lines of small print after the link.
+        at: when the message is sent.
+        thread: the id of the request that the message is about; "" if it is not about exactly one request.
+        is_reply: whether an earlier message was sent about that request.
     """
 
     subject: str
@@ -110,12 +129,12 @@ class NotificationMessage(NamedTuple):
         )
 
     def escaped(self, escape: Callable[[str], str]) -> NotificationMessage:
-        """Return a copy with a function applied to every text of the body, but not to the links."""
+        """Return a copy with `escape` applied to the paragraphs and notes, but not to the subject or the links."""
         paragraphs = (
-            one._replace(lines=tuple((escape(text), link) for text, link in one.lines))
-            if isinstance(one, Listing)
-            else escape(str(one))
-            for one in self.paragraphs
+            paragraph._replace(lines=tuple((escape(text), link) for text, link in paragraph.lines))
+            if isinstance(paragraph, Listing)
+            else escape(str(paragraph))
+            for paragraph in self.paragraphs
         )
         return self._replace(paragraphs=tuple(paragraphs), notes=tuple(map(escape, self.notes)))
 
@@ -127,12 +146,12 @@ class NotificationMessage(NamedTuple):
 
 
 def compose_message(digest: Digest, address: str, links: Sequence[str]) -> NotificationMessage:
-    """Return the message for a destination's pending notifications.
+    """Return the message for a digest.
 
     Args:
-        digest: at least one request, result or problem.
+        digest: has at least one request, result or problem.
         address: the server's URL.
-        links: for answering the first requests, in their order.
+        links: the links to the first requests of the digest, in the same order. A single request must have one.
     """
     if digest.size > 1:
         return _digest_message(digest, address, links)
@@ -170,37 +189,47 @@ def _request_message(digest: Digest, link: str) -> NotificationMessage:
 
 
 def notes_on(request: RequestState, workflow: str, now: int) -> tuple[str, ...]:
-    """Return notes on who asks, the votes so far, and what happens without an answer."""
+    """Return the notes about an open request: who asks, the votes so far, the deadline and any escalation."""
     asker = f"Asked by the workflow {clean(workflow)}{_started_by(request)}."
     return asker, *_votes(request), _expiry(request, now), *_escalation(request, now)
 
 
 def _started_by(request: RequestState) -> str:
+    """Return a clause such as ", started by Ann"; "" if no person started the request's run."""
     return clean(starters_text(parse_rules(request.rules).starters, ", started by "))
 
 
 def subject_of(request: RequestState, now: int) -> str:
-    """Return the prompt in one line, with its deadline."""
+    """Return the subject for a request: its prompt in one line, followed by its deadline."""
     until = "" if request.expires_at is None else f" (until {instant(request.expires_at, now)})"
     return _heading(request) + until
 
 
 def _votes(request: RequestState) -> tuple[str, ...]:
+    """Return the notes on the approvals so far; none unless the request needs several approvals."""
     if request.kind != "approval" or required_approvals_of(request) == 1:
         return ()
-    approvals = [one for one in decode(request.responses) if one["approved"]]
-    by = [clean(one["by"]) for one in approvals]
-    changed = [f"{clean(one['by'])} changed it, so everyone votes again." for one in approvals if one.get("changed")]
-    return *changed, tally(len(by), required_approvals_of(request)) + (f", by {listed(by)}." if by else ".")
+    approvals = [response for response in decode(request.responses) if response["approved"]]
+    approver_names = [clean(response["by"]) for response in approvals]
+    edit_notes = [
+        f"{clean(response['by'])} changed it, so everyone votes again."
+        for response in approvals
+        if response.get("changed")
+    ]
+    return *edit_notes, tally(len(approver_names), required_approvals_of(request)) + (
+        f", by {listed(approver_names)}." if approver_names else "."
+    )
 
 
 def _expiry(request: RequestState, now: int) -> str:
+    """Return the note that says what happens if nobody answers."""
     if request.expires_at is None:
         return "There is no deadline. The run waits for an answer."
     return f"Without an answer by {instant(request.expires_at, now)}, {on_expiry(request.kind, request.auto_approve)}."
 
 
 def _escalation(request: RequestState, now: int) -> tuple[str, ...]:
+    """Return the note that says from when other people can answer too; none if no escalation is pending."""
     at, others = escalates_at(request.rules), parse_rules(request.rules).escalate_to
     if at is None:
         return ()
@@ -208,9 +237,13 @@ def _escalation(request: RequestState, now: int) -> tuple[str, ...]:
 
 
 def _reason(digest: Digest, slot: VoterSlot) -> str:
-    """Return why the recipient gets the message."""
+    """Return the note that says why the recipient gets the message.
+
+    `slot` says in whose name the recipient would answer: their own, a group's, or another person's.
+    """
     if digest.destination.owner == EVERYBODY:
         return "You get this because the request names no approvers."
+    # Without a person, the address belongs to a group.
     if digest.person is None or slot.group is not None:
         return f"You get this because you are in the group {clean(slot.group or slot.name).removeprefix('@')}."
     if not slot.is_own(digest.person):
@@ -222,6 +255,7 @@ def _reason(digest: Digest, slot: VoterSlot) -> str:
 
 
 def _result_message(digest: Digest, address: str) -> NotificationMessage:
+    """Return the message that says how a run ended, or how a request in the run was closed."""
     [result] = digest.results
     request, text = result.request, _result_sentence(result)
     notes = ("You get this because you started the run.",)
@@ -237,11 +271,13 @@ def _result_message(digest: Digest, address: str) -> NotificationMessage:
 def _result_sentence(result: RunResult) -> str:
     request = result.request
     if request is None:
-        run = f"of {clean(result.workflow)}" if result.title is None else f"“{_one_line(result.title)}”"
-        return f"Your run {run} {ending(result.status)}."
+        run_name = f"of {clean(result.workflow)}" if result.title is None else f"“{_one_line(result.title)}”"
+        return f"Your run {run_name} {ending(result.status)}."
     if request.status == "expired":
         return "Expired without a decision."
-    return f"{request.status.capitalize()} by {listed([clean(one['by']) for one in decode(request.responses)])}."
+    return (
+        f"{request.status.capitalize()} by {listed([clean(response['by']) for response in decode(request.responses)])}."
+    )
 
 
 # ------------------------------------------------------------------------ one problem
@@ -249,8 +285,12 @@ def _result_sentence(result: RunResult) -> str:
 
 def _problem_message(digest: Digest, address: str) -> NotificationMessage:
     [problem] = digest.problems
-    texts = (f"{clean(problem.summary)}.", clean(problem.detail)[:_MAX_PROMPT_CHARACTERS], clean(problem.advice))
-    paragraphs = tuple(filter(None, texts))
+    paragraph_texts = (
+        f"{clean(problem.summary)}.",
+        clean(problem.detail)[:_MAX_PROMPT_CHARACTERS],
+        clean(problem.advice),
+    )
+    paragraphs = tuple(filter(None, paragraph_texts))
     notes = ("You get this because this address subscribes to problems.",)
     return NotificationMessage(
         _one_line(problem.summary), paragraphs, f"{address}/{problem.path}", "Look at it", notes, digest.at
@@ -261,38 +301,56 @@ def _problem_message(digest: Digest, address: str) -> NotificationMessage:
 
 
 def _digest_message(digest: Digest, address: str, links: Sequence[str]) -> NotificationMessage:
+    """Return the message for several items, with one list each for the requests, the results and the problems.
+
+    The subject and the link depend on what the digest holds:
+
+    - Any requests: their number, and that of any problems. The link leads to the inbox.
+    - Otherwise, any problems: their number and an example. The link leads to the console's start page.
+    - Only results: their number, and a link to the list of runs. If all belong to one run, the last result and that
+      run.
+    """
     requests, results = digest.requests, digest.results
-    more = "more than " if len(requests) >= MAX_DIGEST_SIZE else ""
+    # A digest holds at most this many items, so a full one may have left some out.
+    more_than = "more than " if len(requests) >= MAX_DIGEST_SIZE else ""
     verb = "needs" if len(requests) == 1 else "need"
-    waiting = f"{more}{count(len(requests), 'request')} {verb} your answer"
-    ended = f"{count(len(results), 'result')} of your runs"
+    requests_title = f"{more_than}{count(len(requests), 'request')} {verb} your answer"
+    results_title = f"{count(len(results), 'result')} of your runs"
     paragraphs = list[Listing]()
     if requests:
         subjects = [
-            subject_of(one.request, digest.at) + _started_by(one.request)[:_MAX_SUBJECT_CHARACTERS]
-            for one in requests[:MAX_LISTED]
+            subject_of(entry.request, digest.at) + _started_by(entry.request)[:_MAX_SUBJECT_CHARACTERS]
+            for entry in requests[:MAX_LISTED]
         ]
-        paragraphs.append(_listing(waiting, subjects, len(requests), links))
+        paragraphs.append(_listing(requests_title, subjects, len(requests), links))
     if results:
-        paragraphs.append(_listing(ended, [_result_item(one) for one in results[:MAX_LISTED]], len(results)))
-    subject, page, button = waiting, "inbox", "Open your inbox"
+        paragraphs.append(
+            _listing(results_title, [_result_item(entry) for entry in results[:MAX_LISTED]], len(results))
+        )
+    subject, path, button = requests_title, "inbox", "Open your inbox"
     if digest.problems:
-        named = sorted(digest.problems, key=lambda one: one.is_resolved)[:MAX_LISTED]
-        numbers = Counter("resolved incident" if one.is_resolved else "problem" for one in digest.problems)
-        title = " and ".join(count(number, noun) for noun, number in sorted(numbers.items()))
-        lines = list(map(_problem_item, named))
-        paragraphs.append(_listing(title, lines, len(digest.problems), [f"{address}/{one.path}" for one in named]))
+        # Unresolved problems come first.
+        listed_problems = sorted(digest.problems, key=lambda entry: entry.is_resolved)[:MAX_LISTED]
+        count_by_noun = Counter("resolved incident" if entry.is_resolved else "problem" for entry in digest.problems)
+        problems_title = " and ".join(count(number, noun) for noun, number in sorted(count_by_noun.items()))
+        lines = list(map(_problem_item, listed_problems))
+        paragraphs.append(
+            _listing(
+                problems_title, lines, len(digest.problems), [f"{address}/{entry.path}" for entry in listed_problems]
+            )
+        )
         if requests:
-            subject = f"{waiting}; {title}"
+            subject = f"{requests_title}; {problems_title}"
         else:
-            example = "" if named[0].is_resolved else f", such as: {_one_line(named[0].summary)}"
-            subject, page, button = title + example, "", "Open the console"
+            example = "" if listed_problems[0].is_resolved else f", such as: {_one_line(listed_problems[0].summary)}"
+            subject, path, button = problems_title + example, "", "Open the console"
     elif not requests:
-        subject, page, button = ended, "runs", "Look at the runs"
-        if len({one.run_id for one in results}) == 1:
-            subject, page, button = _result_sentence(results[-1])[:-1], f"runs/{results[-1].run_id}", "Look at the run"
+        subject, path, button = results_title, "runs", "Look at the runs"
+        if len({entry.run_id for entry in results}) == 1:
+            # The slice drops the period at the end of the sentence.
+            subject, path, button = _result_sentence(results[-1])[:-1], f"runs/{results[-1].run_id}", "Look at the run"
     return NotificationMessage(
-        subject[0].upper() + subject[1:], tuple(paragraphs), f"{address}/{page}", button, (), digest.at
+        subject[0].upper() + subject[1:], tuple(paragraphs), f"{address}/{path}", button, (), digest.at
     )
 
 
@@ -306,9 +364,9 @@ def _result_item(result: RunResult) -> str:
     return _result_sentence(result) + about
 
 
-def _listing(title: str, lines: Sequence[str], number: int, links: Sequence[str] = ()) -> Listing:
+def _listing(title: str, lines: Sequence[str], total: int, links: Sequence[str] = ()) -> Listing:
     items = zip_longest(lines, links[: len(lines)], fillvalue="")
-    return Listing(f"{title[0].upper()}{title[1:]}:", tuple(items), number - len(lines))
+    return Listing(f"{title[0].upper()}{title[1:]}:", tuple(items), total - len(lines))
 
 
 # ------------------------------------------------------------------------- formatting
@@ -327,9 +385,13 @@ def prompt_of(request: RequestState | Request) -> Prompt:
 
 
 def _change_summary(request: RequestState | Request) -> str:
-    """Return a summary of what approvers have changed; "" if nothing."""
+    """Return a summary of the edits that approvers have made to the payload; "" if there are none.
+
+    `request` is either the public model or the stored row.
+    """
     if isinstance(request, Request):
         return clean(summary(changes_of(request)))
+    # In the stored row of an edited approval, `payload` is the original version and `answer` is the edited one.
     if not is_changed(request):
         return ""
     return clean(
@@ -344,18 +406,19 @@ def _change_summary(request: RequestState | Request) -> str:
 
 
 def _heading(request: RequestState) -> str:
+    """Return a request's prompt in one line, followed by what approvers have changed."""
     changed = _change_summary(request)
     return _one_line(request.prompt) + (f" (changed: {_one_line(changed)})" if changed else "")
 
 
 def _one_line(text: str) -> str:
-    """Return the text as one short line, so that nothing in it can end a header."""
+    """Clean a text and cut it to one short line, so that nothing in it can end a mail header."""
     line = " ".join(clean(text).split())
     return line if len(line) <= _MAX_SUBJECT_CHARACTERS else line[: _MAX_SUBJECT_CHARACTERS - 1] + "…"
 
 
 def instant(at: int, now: int) -> str:
-    """Format an instant in the server's time zone."""
+    """Format an instant in the server's time zone: ``Tue 14:00 CET`` if it is past or near, else with its date."""
     moment = to_datetime(at).astimezone()
     day = f"{moment:%a}" if moment - to_datetime(now) < _SOON else f"{moment.day} {moment:%b %Y}"
     return f"{day} {moment:%H:%M %Z}"

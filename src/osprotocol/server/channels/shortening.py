@@ -1,4 +1,8 @@
-"""Shortens a message until a service accepts it. The link stays whole."""
+"""Shortens a notification until it is within the limits of a service.
+
+A service or Apprise would cut a long message at its end, and the link would be lost. This module cuts the paragraphs
+instead, and never a link. `apprise.py` supplies the function that says whether a message fits.
+"""
 
 from __future__ import annotations
 
@@ -10,24 +14,32 @@ from typing import Final
 from osprotocol.server.channels.messages import NotificationMessage, Paragraph, Prompt
 
 _MIN_CHARACTERS: Final = 200
-"""Of a paragraph. With less room, the notes are left out in its favor."""
+"""The shortest length to which paragraphs are cut. If that does not fit, the notes are dropped to make room."""
 
 
 def shortened(message: NotificationMessage, fits: Callable[[NotificationMessage], bool]) -> NotificationMessage | None:
-    """Return the message with as much of its paragraphs as fits; None if the service takes only about a line."""
+    """Return the message with its paragraphs cut to the greatest length that fits, without its notes if necessary.
+
+    Return None if even then fewer than `_MIN_CHARACTERS` of a paragraph would fit. The caller then sends a single line.
+    """
     if fits(message):
         return message
-    length = max((len(str(one)) for one in message.paragraphs), default=0)
-    for form in (message, message._replace(notes=())):
-        cut_to = partial(_with_paragraphs_cut, form)
-        kept = longest(length, lambda characters: fits(cut_to(characters)))  # noqa: B023 - called at once
-        if kept >= min(_MIN_CHARACTERS, length):
-            return cut_to(kept)
+    max_length = max((len(str(paragraph)) for paragraph in message.paragraphs), default=0)
+    for variant in (message, message._replace(notes=())):
+        cut_to = partial(_with_paragraphs_cut, variant)
+        fitting_length = longest(max_length, lambda characters: fits(cut_to(characters)))  # noqa: B023 - called at once
+        if fitting_length >= min(_MIN_CHARACTERS, max_length):
+            return cut_to(fitting_length)
     return None
 
 
 def longest(length: int, fits: Callable[[int], bool]) -> int:
-    """Return the largest number up to `length` that fits; -1 if not even 0 does."""
+    """Return the largest number from 0 to `length` for which `fits` is true; -1 if there is none.
+
+    This is a binary search, so `fits` must also be true for every smaller number.
+    """
+    # The keys are False for the numbers that fit and True for the rest, so this finds the first number that does not
+    # fit.
     return bisect_left(range(length + 1), True, key=lambda number: not fits(number)) - 1
 
 
@@ -39,11 +51,16 @@ def cut(text: str, characters: int) -> str:
 
 
 def _with_paragraphs_cut(message: NotificationMessage, characters: int) -> NotificationMessage:
-    return message._replace(paragraphs=tuple(_paragraph_cut(one, characters) for one in message.paragraphs))
+    """Return the message with each of its paragraphs cut to this many characters."""
+    return message._replace(paragraphs=tuple(_paragraph_cut(paragraph, characters) for paragraph in message.paragraphs))
 
 
 def _paragraph_cut(paragraph: Paragraph, characters: int) -> Paragraph:
-    """A list loses whole items, so that none of its links is cut. What approvers changed outlasts the prompt."""
+    """Cut one paragraph to this many characters.
+
+    A prompt and its summary of edits each get the full length, so that a long prompt cannot hide an edit. A list loses
+    whole items from its end, so that none of its links is cut.
+    """
     if isinstance(paragraph, str):
         return cut(paragraph, characters)
     if isinstance(paragraph, Prompt):

@@ -1,4 +1,8 @@
-"""Threads for what waits for another server."""
+"""Runs blocking network calls in daemon threads.
+
+Python waits at exit for the threads of `asyncio.to_thread`, so a mail server or chat that hangs would delay the
+shutdown. It does not wait for daemon threads.
+"""
 
 from __future__ import annotations
 
@@ -13,22 +17,26 @@ T = TypeVar("T")
 
 
 async def in_thread(job: Callable[[], T], name: str) -> T:
-    """Do a job in a thread that a program which ends does not wait for."""
-    loop = asyncio.get_running_loop()
-    answer: asyncio.Future[T] = loop.create_future()
+    """Call `job` in a new daemon thread with the given name, and return its result or raise its exception.
 
-    def settle(tell: Callable[[], None]) -> None:
-        if not answer.done():
-            tell()
+    Cancelling the caller does not stop the thread. The thread's outcome is then discarded.
+    """
+    loop = asyncio.get_running_loop()
+    future: asyncio.Future[T] = loop.create_future()
+
+    def settle(set_outcome: Callable[[], None]) -> None:
+        # The future is already done if the caller was cancelled.
+        if not future.done():
+            set_outcome()
 
     def work() -> None:
-        tell: Callable[[], None]
+        set_outcome: Callable[[], None]
         try:
-            tell = partial(answer.set_result, job())
-        except Exception as error:  # noqa: BLE001 - it goes to who asked
-            tell = partial(answer.set_exception, error)
+            set_outcome = partial(future.set_result, job())
+        except Exception as error:  # noqa: BLE001 - it is raised in the caller
+            set_outcome = partial(future.set_exception, error)
         with suppress(RuntimeError):  # the loop is closed
-            loop.call_soon_threadsafe(settle, tell)
+            loop.call_soon_threadsafe(settle, set_outcome)
 
     threading.Thread(target=work, name=name, daemon=True).start()
-    return await answer
+    return await future
