@@ -51,7 +51,21 @@ _RELEASE_EVERY_S: Final = 1.0
 
 
 class _Shared:
-    """The client of one target, which connects once for all calls that need it."""
+    """The async client for one target, which connects once and is shared by all calls.
+
+    Create it on the background loop.
+
+    Args:
+        target: the database or server to connect to.
+        release_dropped: releases the objects of freed handles. The engine calls it so that it does not follow runs for
+            their sake.
+
+    Attributes:
+        users: how many calls and streams are using the client.
+        engine: the client's engine. It is None while the client connects, and if connecting has failed.
+        direct: the fast path for starts (see `direct.py`), or None if this client has none.
+        opening: the task that connects, whose result is the client.
+    """
 
     def __init__(self, target: Target, release_dropped: Callable[[], None]) -> None:
         self.target = target
@@ -113,6 +127,7 @@ class _Shared:
 
 
 def _is_connected_to(target: Target) -> bool:
+    """Return whether the program has connected its own client to `target` in this process, on a running loop."""
     connected = current.connected()
     return (
         connected is not None
@@ -207,6 +222,10 @@ class Background:
         self.loop: asyncio.AbstractEventLoop = loop_or_error[0]
 
     def _work(self, ready: Any, loop_or_error: list[Any]) -> None:
+        """Create the loop and run it, as the main function of the background thread.
+
+        The loop, or the error from creating it, is appended to `loop_or_error` before `ready` is released.
+        """
         self.thread = threading.get_ident()
         try:
             # Create the loop in this thread, because under gevent a selector belongs to the thread that created it.

@@ -110,6 +110,10 @@ class BlockingCall(Generic[T]):
         return result
 
     def _serve(self, begin_timeout_s: float | None) -> None:
+        """Execute queued jobs and wait until the call has an outcome.
+
+        Time during which a debugger has stopped the program does not count toward the timeout.
+        """
         waited_s = 0.0
         while not self._outcome:
             if self._jobs:
@@ -187,7 +191,10 @@ class BlockingCall(Generic[T]):
 
 
 def call_soon(loop: asyncio.AbstractEventLoop, function: Callable[[], None], variables: Context | None = None) -> bool:
-    """Have the loop of another thread call a function. Return False if that loop is closed."""
+    """Schedule a function on the loop of another thread. Return False if the loop is closed.
+
+    `variables` is the context in which the function runs; None means the caller's.
+    """
     try:
         loop.call_soon_threadsafe(function, context=variables)
     except RuntimeError:

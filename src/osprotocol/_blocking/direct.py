@@ -146,7 +146,10 @@ class Direct:
         self._lock = threading.Lock()
 
     def start(self, workflow: Workflow[..., Any], data: bytes, options: RunOptions) -> Started | None:
-        """Store a run. Return None, with nothing stored, if the start has to go through the event loop."""
+        """Store a run with the encoded input `data`.
+
+        Returns None, with nothing stored, if the start must take the ordinary path.
+        """
         engine, declared_options = self._engine, workflow.options
         # Callbacks, tracing and an explicit actor are handled only on the loop.
         needs_loop = options.has_functions or declared_options.has_functions or current_tracer() or acting.get()

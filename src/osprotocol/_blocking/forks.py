@@ -18,8 +18,10 @@ from osprotocol._foundation.platform import at_fork
 _LOOK_S: Final = 0.001
 """How often a waiting fork checks whether the other threads have left their blocks."""
 _LOOKS: Final = 10_000
-"""After this many checks, the fork proceeds anyway: a block may be reading a lazy argument that waits for the forking
-thread."""
+"""After this many checks, the fork proceeds anyway.
+
+A block may be reading a lazy argument that waits for the forking thread.
+"""
 
 
 def unpatched(name: str) -> Any:
@@ -44,7 +46,10 @@ _thread_by_block: dict[object, int] = {}
 
 @contextmanager
 def no_fork() -> Iterator[None]:
-    """Let no other thread fork during the block. Any number of threads may be in such a block."""
+    """Keep other threads from forking during the block.
+
+    Blocks may be nested, and any number of threads may be in such a block at once.
+    """
     thread = _real_thread()
     block = object()
     try:  # Register inside the `try`, because a signal handler may raise at any point.

@@ -66,7 +66,10 @@ class Mirror:
         raise NotImplementedError
 
     def _forward(self, use: Callable[[Any], Any], *, waits: bool = False) -> Any:
-        """Call a function with the mirrored object, await its result if needed, and return the mirror of that."""
+        """Call ``use(source)`` on the loop, await the result if needed, and return it in mirrored form.
+
+        `waits` says that the call returns only after a run has made progress.
+        """
         route = self._route
 
         async def forward(client: Any) -> Any:

@@ -190,7 +190,9 @@ def has_virtual_time(connected_client: Connected) -> bool:
 
 
 def current_route(*, is_detached: bool = False) -> Route:
-    """Return the route for a call that the calling code makes now. The first case that applies decides:
+    """Return the route for a call that the calling code makes now.
+
+    The first case that applies decides:
 
     1. The call is detached or comes from a plain callback: the background client for the connected client's target,
        unless the connected client is a test client.
@@ -218,7 +220,7 @@ def current_route(*, is_detached: bool = False) -> Route:
 
 
 def reject_workflow_code() -> None:
-    """Reject a call in a workflow's own code, which every replay would make again."""
+    """Raise `BlockingCallError` in workflow code outside a step, since every replay would repeat the call."""
     if isinstance(running_code := running.get(), OwnCode):
         advice = "use 'await ctx.start(...)' or 'await ctx.run(...)', or move the call into a step without 'async'"
         raise running_code.misused(

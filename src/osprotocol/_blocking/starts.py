@@ -25,10 +25,13 @@ Handles = list[BlockingExecution[Any]]
 
 @dataclass(frozen=True)
 class Starts:
-    """Runs of one workflow with the same options, whose arguments are checked.
+    """The runs of one call of `start` or `start_many`, whose arguments have been checked.
 
     Attributes:
-        is_many: they come from `start_many`, so each has the key of the options with its number.
+        route: the way to the client that stores the runs.
+        runs: the runs, which all have the same workflow and are not stored yet.
+        options: the options to store them with, in place of their own.
+        is_many: whether the runs come from `start_many`. Each run's idempotency key is then ``KEY/NUMBER``.
     """
 
     route: Route

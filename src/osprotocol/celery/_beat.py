@@ -63,6 +63,10 @@ def rule_of(schedule: Any) -> str | timedelta | None:
 
 
 def _field(values: list[int], size: int) -> str:
+    """Return the cron field for the sorted `values`, such as ``*/15`` or ``1,5``.
+
+    `size` is the number of possible values of the field.
+    """
     if len(values) > 2 and values == list(range(0, size, values[1])) and values[1] > 1:
         return f"*/{values[1]}"
     return "*" if len(values) == size else ",".join(map(str, values))
@@ -134,7 +138,7 @@ def _warn_of_what_needs_beat(app: Any) -> None:
 
 
 class _Sender(Scheduler):
-    """Sends one entry through `apply_entry`, which monitors such as Sentry's wrap."""
+    """A scheduler that sends a single entry through Celery's `apply_entry`, which Sentry's cron monitor wraps."""
 
     _error: Exception | None = None
 

@@ -232,7 +232,11 @@ class Bridge:
             await (await self._connected()).start(self._announce.with_options(key=run.id, queue=run.queue), run.id)
 
     async def _tidy(self, client: Client) -> float:
-        """Take the tasks that no worker knows, so that Celery fails them. Return when to look again."""
+        """Adopt the tasks that no worker knows, and delete removed periodic tasks.
+
+        A run of an unknown task would wait forever. Once the task is defined here, its message reaches Celery, which
+        fails it with `NotRegistered`. Returns the seconds until the next call.
+        """
         began_at = time.monotonic()
         counts = (await client.statistics()).workflows
         unfinished_workflows = {count.workflow for count in counts if any(map(count.runs.get, _UNFINISHED))}

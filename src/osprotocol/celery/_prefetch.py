@@ -34,7 +34,10 @@ class Prefetch:
         self._is_ticking = False
 
     def count(self, *, has_begun: bool) -> None:
-        """Note the outcome of a delivery. One that found the pool busy for too long ends the burst."""
+        """Count the outcome of a delivery.
+
+        `has_begun` is False if the delivery waited too long for a pool slot, which ends the burst.
+        """
         self._outcomes += 1
         if not has_begun:
             self._outcomes = self._earlier = 0

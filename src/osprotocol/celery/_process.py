@@ -49,7 +49,18 @@ class Ready(NamedTuple):
 
 
 class CeleryProcess:
-    """Celery's worker: a program of its own, since it needs the main thread and forks."""
+    """The child process with Celery's worker.
+
+    Celery needs a process of its own, because it uses the main thread and forks. Creating this object starts the
+    process. Await `wait_until_ready` before any other call.
+
+    Args:
+        arguments: the arguments of the ``celery`` command.
+        url: the database to which tasks send further tasks.
+
+    Attributes:
+        pulse: tracks the heartbeats of the child.
+    """
 
     def __init__(self, arguments: list[str], url: str) -> None:
         self._socket, child_socket = socket.socketpair()

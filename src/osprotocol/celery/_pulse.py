@@ -44,7 +44,7 @@ class Pulse:
             self.on_change()
 
     async def check(self) -> float:
-        """Count a beat as due, and return when the next one is."""
+        """Add one interval to the silence, and return the seconds until `_bridge.py` must call this again."""
         self._silent_s += BEAT_S
         if self._silent_s == _SILENT_S:
             self.on_change()

@@ -19,7 +19,10 @@ from osprotocol._client.current import Target
 
 
 def keep_tests_away() -> None:
-    """From now on, blocking calls in tests go to a temporary database, unless a test connects or sets ``OSP_URL``."""
+    """Send the blocking calls of tests to a temporary database.
+
+    This does not apply to a test that connects a client or changes ``OSP_URL``.
+    """
     if routes.redirect is None:
         routes.redirect = partial(_redirect, os.environ.get("OSP_URL"))
 

@@ -31,7 +31,7 @@ class Lender:
 
     @property
     def can_lend(self) -> bool:
-        """Whether the calling thread owns the connections, and has no transaction of the application open on them."""
+        """Whether the calling thread owns the connections, and the application has no transaction open on them."""
         return threading.get_ident() == self._thread and not any(map(open_blocks, self._connections))
 
     @contextmanager

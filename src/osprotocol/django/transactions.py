@@ -183,15 +183,19 @@ def _store_after(starts: Starts, in_atomic: list[Any]) -> Handles:
     and server, so a start without a key gets a random key.
     """
     workflow, given_key = starts.runs[0].workflow, starts.options.idempotency_key
-    for one in in_atomic:
-        if not (one.commit_on_exit or one.settings_dict["AUTOCOMMIT"] or _is_in_test(one)):
+    for open_connection in in_atomic:
+        if not (
+            open_connection.commit_on_exit
+            or open_connection.settings_dict["AUTOCOMMIT"]
+            or _is_in_test(open_connection)
+        ):
             raise transaction.TransactionManagementError(
                 f"a run of {workflow.name!r} would never start: it must wait for on_commit, which Django does not call "
-                f"for the database {one.alias!r} with AUTOCOMMIT off; start it after transaction.commit()"
+                f"for the database {open_connection.alias!r} with AUTOCOMMIT off; start it after transaction.commit()"
             )
     key = given_key or starts.route.call(lambda client: _new_key(engine_of(client)))
     keys = [f"{key}/{number}" for number in range(len(starts.runs))] if starts.is_many else [key]
-    ids = [derived_id(workflow.name, one) for one in keys]
+    ids = [derived_id(workflow.name, run_key) for run_key in keys]
     if starts.route.call(lambda client: _check(client, starts, None if given_key is None else ids)):
         # All runs exist already, so this starts nothing. It raises at once if their input differs.
         return starts.store()
@@ -199,7 +203,12 @@ def _store_after(starts: Starts, in_atomic: list[Any]) -> Handles:
     if given_key is not None:
         _check_waiting(in_atomic[0], workflow, keys, input_by_id)
     handles: Handles = [BlockingExecution(starts.route, run_id, workflow) for run_id in ids]
-    waiting = _Waiting(starts.with_options(idempotency_key=key), handles, {one.alias for one in in_atomic}, input_by_id)
+    waiting = _Waiting(
+        starts.with_options(idempotency_key=key),
+        handles,
+        {open_connection.alias for open_connection in in_atomic},
+        input_by_id,
+    )
     for connection in in_atomic:
         _register(connection, AfterCommit(waiting, connection.alias))
     return handles
@@ -244,7 +253,11 @@ class _HeldInterrupt:
 
 
 class _EarlierSavepoints:
-    """The ids of all savepoints that a connection has made so far. Django lists only those of ``atomic()``."""
+    """The set of all savepoints that a connection has made before a callback was registered.
+
+    It stands in for the savepoint ids of the callback's entry in `run_on_commit`. Django's own set has only the
+    savepoints of ``atomic()`` blocks, and not those of ``transaction.savepoint()``.
+    """
 
     def __init__(self, connection: Any) -> None:
         self._connection = connection
@@ -272,6 +285,7 @@ def _check_waiting(connection: Any, workflow: Any, keys: list[str], input_by_id:
 
 
 async def _new_key(engine: Any) -> str:
+    """Return a random idempotency key for a deferred start, from the engine's source of ids if it is embedded."""
     return f"commit-{engine.ids.secret()[:26] if engine.name == 'embedded' else random_uuid()}"
 
 
