@@ -97,7 +97,7 @@ class AuditLog:
         return [entry_of_row(row) for row in rows]
 
     async def head(self) -> tuple[int, str]:
-        """Return the number and hash of the newest record. Kept elsewhere, they let `verify` detect truncation."""
+        """Return the newest record's number and hash. Kept elsewhere, they let `verify` detect truncation."""
         rows = await self._database.rows("newest_audit", 1)
         return rows[0] if rows else (0, "")
 

@@ -126,5 +126,5 @@ class RetryLaterError(Exception):
 
 
 def backoff_us(tries: int, random: Callable[[], float]) -> int:
-    """Return how long to wait after this many failed tries. `random` returns numbers from 0 to 1, for the jitter."""
+    """Return the wait after `tries` (1 or more) failed tries. `random` returns 0 to 1, for the jitter."""
     return int(_BACKOFF_S[min(tries, len(_BACKOFF_S)) - 1] * US_PER_S * (1 + _JITTER * random()))

@@ -96,6 +96,7 @@ class Links:
         return None if user is None else AnswerLink(hashed[:_LINK_ID_CHARACTERS], user)
 
     async def _add(self, user: str, expires_at: int, request_id: str | None = None, *, by: str = "") -> str:
+        """Store a link, delete expired ones, and return the secret. A sign-in link has no `request_id`."""
         secret = self._secret_ids.secret()
         hashed, by = hash_of(secret), by or self._process_user
 

@@ -50,7 +50,10 @@ class SlackAccounts:
         self._database, self._secret_ids = database, secret_ids
 
     async def find_user(self, member: str) -> UserInfo | None:
-        """Return the enabled user who has a member ID as an address, whether confirmed or not; else None."""
+        """Return the user who has a member ID as an address, whether it is confirmed or not.
+
+        The result is None unless exactly one user has the address, and that user is enabled.
+        """
 
         def read(reader: Reader) -> UserInfo | None:
             owners = owners_of_member(reader.query, member)

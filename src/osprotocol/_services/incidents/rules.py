@@ -401,7 +401,10 @@ def _counted(survey: Survey) -> Iterator[Incident]:
 
 
 def _path_of(tally: Tally, *, is_stored: bool) -> str:
-    """Return the list that has the runs of a tally; "" if there is none."""
+    """Return the console path that lists a tally's runs; "" if there is none.
+
+    `is_stored` means that some of those runs have not been deleted.
+    """
     workflow = f"workflow={quote(tally.subject)}"
     if is_stored:
         return f"runs?status={'failed' if tally.kind == 'failed' else 'cancelled'}&{workflow}"

@@ -188,11 +188,11 @@ def read_survey(
             *initial_queries(now, workflows),
             *needs,
             ("any_user", ('%"approver"%',)),
-            *((peer, ()) for peer in _SMALL_TABLES),
+            *((query, ()) for query in _SMALL_TABLES),
         ]
     )
     peers = [worker for worker in map(Peer._make, rows("living_workers")) if is_alive(worker.key)]
-    workers = [query for row in rows(*workers_query) if (query := worker_info(row, now, is_alive)).status == "alive"]
+    workers = [worker for row in rows(*workers_query) if (worker := worker_info(row, now, is_alive)).status == "alive"]
     # Each worker publishes its jammed runs in the column `accepts` of its row.
     jam_reason_by_run_id = {
         run_id: reason for peer in peers for run_id, reason in starved_runs_in(peer.accepts).items()
