@@ -1,7 +1,8 @@
-"""`Connection`: the client of slack-sdk for Socket Mode, but one that notices when Slack has gone.
+"""A Socket Mode client that notices at once when Slack has closed the connection.
 
-The original would read from an ended connection for half a minute, without a pause. Import this only after
-`require_extra("slack", ...)`.
+On a closed connection, ``recv`` returns no bytes. The client of slack-sdk does not take that for the end, and keeps
+reading in a busy loop for half a minute. This subclass turns the empty read into an error. Import this module only
+after `require_extra("slack", ...)`.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from slack_sdk.socket_mode.builtin.client import SocketModeClient
 
 
 class _Ending:
-    """A socket whose end is an error."""
+    """A wrapper around a socket whose `recv` raises `ConnectionResetError` at the end of the stream."""
 
     def __init__(self, socket: SSLSocket) -> None:
         self._socket = socket
@@ -29,7 +30,7 @@ class _Ending:
 
 
 class Connection(SocketModeClient):
-    """Connects again after each end."""
+    """The SDK's Socket Mode client, with the socket of each connection wrapped in `_Ending`."""
 
     def connect(self) -> None:
         """Open a new connection, in place of the one before."""

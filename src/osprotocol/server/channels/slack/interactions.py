@@ -1,7 +1,12 @@
-"""`InteractionHandler`: handles button presses and modal submissions from Slack.
+"""Turns button presses in Slack into votes on requests.
 
-Membership of a channel grants no vote. The Slack account must be an address of a user who has proved to own it; the
-vote is then checked like any other.
+`socket.py` passes each *interaction* (Slack's word for a button press or a submitted dialog) to
+`InteractionHandler.handle`. Approve votes at once. Reject first opens a *modal*, Slack's dialog, which asks for a
+reason; submitting the modal is a second interaction, and that one votes. `messages.py` builds the buttons and the modal
+whose payloads are parsed here.
+
+Membership of a Slack channel grants no vote. The Slack account must be an address of a user who has proved to own it,
+and the vote is then checked like any other.
 """
 
 from __future__ import annotations
@@ -40,7 +45,7 @@ _log = logging.getLogger("osprotocol.server")
 
 
 class _NoVoteError(Exception):
-    """The Slack account cannot vote yet; `message` says what to do."""
+    """The Slack account cannot vote yet. `message` tells the person what to do."""
 
     def __init__(self, message: Message) -> None:
         super().__init__(message.text)
@@ -48,16 +53,16 @@ class _NoVoteError(Exception):
 
 
 class Click(NamedTuple):
-    """A button press in a message or a modal.
+    """A press of Approve or Reject in a message, or the submission of the modal for a rejection.
 
     Attributes:
         member: the ID of the Slack account.
-        channel: the ID of the Slack channel.
-        version: of the request that the message showed.
-        approved: the vote; None if the reason for a rejection must be asked for first.
-        reason: of a rejection.
-        trigger: allows opening a modal, for three seconds.
-        message: the ID of the message with the button; "" if the button is in a modal.
+        channel: the ID of the Slack channel that has the message.
+        version: the request, in the version that the message showed.
+        approved: True for Approve, False for the submitted modal, and None for Reject, which only opens the modal.
+        reason: the reason that was entered in the modal; None if there is none.
+        trigger: Slack's ``trigger_id``, which allows opening a modal within three seconds; "" for the modal itself.
+        message: the ID (``ts``) of the message with the button; "" for the modal.
     """
 
     member: str
@@ -70,7 +75,7 @@ class Click(NamedTuple):
 
 
 def parse_click(payload: dict[str, Any]) -> Click | None:
-    """Parse an interaction payload; return None for anything but a vote, such as the button Open."""
+    """Parse an interaction payload. Return None if it is not about a vote, as for the button Open."""
     match payload:
         case {
             "type": "block_actions",
@@ -87,7 +92,9 @@ def parse_click(payload: dict[str, Any]) -> Click | None:
             "user": {"id": str(member)},
             "view": {"callback_id": "reject", "private_metadata": str(metadata), "state": {"values": values}},
         }:
+            # `reason_view` stored these in the modal, and Slack sends them back.
             request_id, seen, channel = decode(metadata)
+            # Slack keys the inputs by block ID and then by action ID. An empty input is None.
             reason = (values["reason"]["reason"]["value"] or "").strip() or None
             return Click(member, channel, Version(request_id, seen), False, reason)
         case _:
@@ -95,7 +102,11 @@ def parse_click(payload: dict[str, Any]) -> Click | None:
 
 
 class _SlackCaller(ScopedState):
-    """The server, scoped to a principal that has no HTTP request."""
+    """The server's state as one user sees it, for a vote that has no HTTP request.
+
+    `ScopedState` reads the principal from the HTTP request, so its ``__init__`` is not called, and its `address` is not
+    available.
+    """
 
     def __init__(self, app_state: AppState, principal: Principal) -> None:
         self.unscoped, self._principal = app_state, principal
@@ -110,8 +121,8 @@ class InteractionHandler:
     """Records votes from Slack.
 
     Args:
-        sync: tracks the messages that the votes come from.
-        app_state: the server.
+        sync: keeps the messages up to date, and has the API client.
+        app_state: the server's state.
         address: the server's URL, for links.
     """
 
@@ -120,7 +131,10 @@ class InteractionHandler:
         self._errors = ErrorLog("osprotocol.server", handles_credentials=True)
 
     async def handle(self, payload: dict[str, Any]) -> None:
-        """Act on an interaction. If that fails, explain why in a message that only this person sees."""
+        """Act on an interaction. If that fails, explain why in a message that only this person sees.
+
+        A successful vote gets no reply here: `MessageSync` updates the message when the request changes.
+        """
         click = parse_click(payload)
         if click is None:
             return
@@ -144,11 +158,13 @@ class InteractionHandler:
         principal = await self._principal_of(click.member)
         state = _SlackCaller(self._app_state, principal)
         request = await state.engine.find_request(click.version.request)
+        # Only the newest messages are tracked. This one is still in use, so it should show the result of the vote.
         if click.message:
             await self._sync.ensure_tracked(request.id, click.channel, click.message)
         if request.status != "open":
             return f"{receipt(request, principal.name)}. Your answer was not recorded."
         problem = await denial_text(state, request)
+        # `seen` identifies a version of the request. A vote counts only for the version that the message showed.
         if problem or click.version.seen != request.seen:
             return problem or _CHANGED
         if click.approved is None:
@@ -161,7 +177,7 @@ class InteractionHandler:
         return ""
 
     async def _principal_of(self, member: str) -> Principal:
-        """Return the principal that owns a Slack account, with its current roles.
+        """Return the principal of the user who owns a Slack account, with the user's current roles.
 
         Raises:
             _NoVoteError: no user has the account, or the user has not yet proved to own it.
@@ -171,12 +187,15 @@ class InteractionHandler:
         if user is None:
             raise _NoVoteError(notice(_NO_USER.format(member), "Open settings", f"{address}/settings#reach"))
         if member not in await services.slack_accounts.confirmed(user.name):
+            # Only this Slack account sees the link, and only this user can redeem it. Together, that proves the
+            # ownership.
             query = urlencode({"member": member, "proof": await services.slack_accounts.create_code(user.name, member)})
             link = f"{address}{CONFIRM_PATH}?{query}"
             raise _NoVoteError(notice(_UNCONFIRMED.format(user.name), "Confirm account", link))
         return Principal.of(user, f"slack {member}", self._app_state.settings)
 
     async def _send_ephemeral(self, click: Click, message: Message) -> None:
+        """Post a message that only the person who clicked can see. A failure is only logged."""
         try:
             await self._sync.slack.call(
                 "chat.postEphemeral", channel=click.channel, user=click.member, **message.fields

@@ -1,4 +1,10 @@
-"""`MessageSync`: posts Slack messages about requests, and updates each for all its readers when its request changes."""
+"""Posts Slack messages about requests, and edits each message when its request changes.
+
+That way everyone who reads a message sees the votes so far, and its buttons disappear once the request is closed. A
+posted message is *tracked*: `_services/notifications/chat_messages.py` stores its location with a *state text*, which
+begins with the request's status and changes whenever the message must change. `Channels.notify` calls `post`, and the
+loop of `BackgroundService` calls `work`, which compares the state texts with the requests.
+"""
 
 from __future__ import annotations
 
@@ -40,8 +46,9 @@ class MessageSync(BackgroundService):
 
     Args:
         slack: the API client.
-        services: hold the requests and the list of posted messages.
-        link: returns the URL at which a person answers a request; the person is None for a shared message.
+        services: the server's services, whose database has the requests and the tracked messages.
+        link: takes a user's name and a request id, and creates a link with which that user answers without signing in.
+            For the name None, it returns a plain link.
     """
 
     def __init__(self, slack: Slack, services: Services, link: Callable[[str | None, str], Awaitable[str]]) -> None:
@@ -50,80 +57,100 @@ class MessageSync(BackgroundService):
         self._services, self._link = services, link
 
     async def post(self, digest: Digest) -> str | None:
-        """Post the message for a single request; return why that failed, or None."""
+        """Post and track the message for a digest with a single request. Return why that failed, or None on success."""
         [pending] = digest.requests
         request_id = pending.request.id
-        if self.slack.limited_until("chat.postMessage") is not None:  # before a link is created in vain
+        if self.slack.limited_until("chat.postMessage") is not None:  # avoids creating a link in vain
             return RATE_LIMITED
         # A link that answers without a sign-in is as good as a vote, so only a confirmed account gets one.
-        is_own = digest.person is not None and digest.destination.to in await self._services.slack_accounts.confirmed(
-            digest.person
+        is_confirmed_account = (
+            digest.person is not None
+            and digest.destination.to in await self._services.slack_accounts.confirmed(digest.person)
         )
-        person = digest.person if is_own else None
-        message, state = await self._render(request_id, person, is_reminder=pending.is_reminder)
+        person = digest.person if is_confirmed_account else None
+        message, state_text = await self._render(request_id, person, is_reminder=pending.is_reminder)
         try:
-            sent = await self.slack.call(
+            response = await self.slack.call(
                 "chat.postMessage", channel=digest.destination.to, **message.fields, **NO_PREVIEWS
             )
         except CallError as error:
             return error.problem
+        # Slack identifies a message by its channel and its timestamp, "ts".
         await self._database.commit(
-            partial(track, message=ChatMessage(request_id, sent["channel"], sent["ts"], person, state))
+            partial(track, message=ChatMessage(request_id, response["channel"], response["ts"], person, state_text))
         )
         return None
 
     async def ensure_tracked(self, request_id: str, channel: str, id: str) -> None:
-        """Track a message again that people still use, but that has dropped off the list."""
+        """Track a message again if it has dropped off the list, which keeps only the newest messages.
+
+        The message gets an empty state text, so the next scan updates it. `id` is Slack's ``ts`` of the message.
+        """
         await self._database.commit(partial(track_if_missing, message=ChatMessage(request_id, channel, id)))
 
     async def work(self) -> int | None:
-        """Update the outdated messages; return when to retry those that failed."""
+        """Update the outdated messages. Return when to retry those that failed; None if all were updated."""
         outdated = await self._scan(outdated_messages)
-        done = 0
+        updated_count = 0
         for posted in outdated:
             if self.slack.limited_until("chat.update") is not None:
                 break
             with self._errors.guard(f"cannot update the Slack message of request {posted.request}", unless=is_outage):
-                done += await self._update(posted)
-        if done == len(outdated):
+                updated_count += await self._update(posted)
+        if updated_count == len(outdated):
             return None
         return self.slack.limited_until("chat.update") or self._database.clock.now() + _RETRY_US
 
     async def _update(self, posted: ChatMessage) -> bool:
-        message, state = await self._render(posted.request, posted.person)
-        is_final = not state.startswith("open ")
+        """Edit a message to show the current state of its request. Return False if that must be tried again.
+
+        The message stops being tracked once its request is closed, deleted or hidden from the reader, or if Slack will
+        never accept the edit.
+        """
+        message, state_text = await self._render(posted.request, posted.person)
+        is_last_update = not state_text.startswith("open ")
         try:
             await self.slack.call("chat.update", channel=posted.channel, ts=posted.id, **message.fields)
         except CallError as error:
             if not error.is_final:
                 self._errors.report(f"cannot update messages in Slack, trying again: {error.problem}", error)
                 return False
-            is_final = True  # for example, the message was deleted
-        # If another server wrote an older state meanwhile, the next scan finds that.
-        record = partial(untrack, message=posted) if is_final else partial(track, message=posted._replace(shown=state))
-        await self._database.commit(record)
+            is_last_update = True  # for example, the message was deleted
+        # If another server has recorded an older state meanwhile, the next scan finds the message outdated again.
+        write_tracking = (
+            partial(untrack, message=posted)
+            if is_last_update
+            else partial(track, message=posted._replace(shown=state_text))
+        )
+        await self._database.commit(write_tracking)
         return True
 
     async def _render(self, request_id: str, person: str | None, *, is_reminder: bool = False) -> tuple[Message, str]:
-        """Return the message about a request's current state, and that state."""
+        """Return the message for a request as it is now, and the state text to store with it.
 
-        def read(reading: Reader) -> tuple[Request, RequestState] | None:
-            rows = reading.query("request_by_id", request_id)
-            return (find_request(reading, request_id), RequestState._make(rows[0])) if rows else None
+        `person` is the only user who sees the message, or None if others may see it too. The state text is `GONE` if
+        the request was deleted, or if that user may no longer see its workflow.
+        """
 
-        found = await self._database.read(read)
-        if found is None:
+        def read(reader: Reader) -> tuple[Request, RequestState] | None:
+            rows = reader.query("request_by_id", request_id)
+            return (find_request(reader, request_id), RequestState._make(rows[0])) if rows else None
+
+        request_and_row = await self._database.read(read)
+        if request_and_row is None:
             return _DELETED, GONE
-        request, state = found
+        request, stored_request = request_and_row
         user = None if person is None else await self._services.users.find(person)
         if user is not None and not user.sees(request.workflow):
             return _OUT_OF_SCOPE, GONE
-        can_answer = (
+        gets_answer_link = (
             person is not None and request.status == "open" and await self._services.slack_accounts.confirmed(person)
         )
         try:
-            link = await self._link(person if can_answer else None, request_id)
+            link = await self._link(person if gets_answer_link else None, request_id)
         except UsageError:  # an admin disabled the person
             link = await self._link(None, request_id)
-        at = self._database.clock.now()
-        return request_message(request, state, at=at, link=link, is_reminder=is_reminder), state_of(state)
+        now = self._database.clock.now()
+        return request_message(request, stored_request, at=now, link=link, is_reminder=is_reminder), state_of(
+            stored_request
+        )

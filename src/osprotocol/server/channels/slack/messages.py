@@ -1,7 +1,9 @@
-"""What messages in Slack say. All text in them is literal: nothing that a run writes becomes a mention or a link.
+"""Builds Slack messages and the dialog for a rejection, as *blocks*: the JSON of Slack's Block Kit.
 
-An approval has buttons only if the message shows everything that is decided on. Their value names the version of the
-request, so that a vote counts for what the person has seen.
+All text is sent as plain text, so nothing that a run writes becomes a mention or a link. An approval has Approve and
+Reject buttons only if the message can show everything that is being decided. The value of those buttons names the
+version of the request, so that a vote counts only for what the person has seen. `interactions.py` parses the action IDs
+and values that are set here.
 """
 
 from __future__ import annotations
@@ -28,21 +30,22 @@ from osprotocol.server.channels.messages import (
 )
 
 DATA_CHARACTERS: Final = 2_500
-"""A section of a message takes 3,000."""
+"""The longest payload text that a message shows. Slack allows 3,000 characters in a section block."""
 DATA_LINES: Final = 40
 _REASON_CHARACTERS: Final = 3_000
 
 NO_PREVIEWS: Final = {"unfurl_links": False, "unfurl_media": False, "mrkdwn": False}
-"""Of a call that sends a message: Slack does not open the links in it, nor format the text of its notification."""
+"""Fields for ``chat.postMessage`` that keep Slack from opening links for previews, and from formatting `text`."""
 
 Block = dict[str, Any]
 
 
 class Message(NamedTuple):
-    """A message.
+    """A Slack message.
 
     Attributes:
-        text: for notifications, which do not show blocks.
+        text: what Slack shows in notifications, which cannot show blocks.
+        blocks: the content of the message.
     """
 
     text: str
@@ -50,61 +53,78 @@ class Message(NamedTuple):
 
     @property
     def fields(self) -> dict[str, Any]:
-        """Of the call that sends it."""
+        """The message as the fields of an API call that posts or updates it."""
         return {"text": escaped(self.text), "blocks": self.blocks, "parse": "none"}
 
 
 class Version(NamedTuple):
-    """The version of a request that somebody has seen; the value of a button."""
+    """The version of a request that a message shows. As a JSON list, it is the value of the vote buttons.
+
+    Attributes:
+        request: the id of the request.
+        seen: the request's `Request.seen`, which identifies the version.
+    """
 
     request: str
     seen: str
 
 
 def message_of(notification: NotificationMessage) -> Message:
-    """A letter as a message."""
-    told = [block for one in notification.paragraphs for block in _sections(one)]
-    blocks = [*told, *_notes(notification.notes), _buttons(_link(notification.button, notification.link))]
+    """Convert a notification to a Slack message, with a button for its link but none for voting."""
+    paragraph_blocks = [block for paragraph in notification.paragraphs for block in _sections(paragraph)]
+    blocks = [*paragraph_blocks, *_notes(notification.notes), _buttons(_link(notification.button, notification.link))]
     return Message(notification.subject, blocks)
 
 
 def request_message(request: Request, state: RequestState, *, at: int, link: str, is_reminder: bool = False) -> Message:
-    """A request as it is now.
+    """Return the message that shows a request in its current state.
+
+    A closed request shows its prompt and how it ended. An open one shows its prompt and notes. An open approval also
+    shows its payload and the vote buttons, if `data_of` allows that.
 
     Args:
-        request: it.
-        state: the same as it is stored.
-        at: the instant.
-        link: where people answer it.
-        is_reminder: there was a message about it before.
+        request: the request as the API shows it.
+        state: the stored row of the same request.
+        at: the current time, in microseconds.
+        link: the URL of the request's page.
+        is_reminder: whether the recipient was notified of the request before.
     """
     prompt, subject = _section(str(prompt_of(state))), subject_of(state, at)
     if request.status != "open":
-        when = "" if state.closed_at is None else f" ({instant(state.closed_at, at)})"
-        ending = f"{clean(receipt(request))}{when}."
+        closed_at_text = "" if state.closed_at is None else f" ({instant(state.closed_at, at)})"
+        ending = f"{clean(receipt(request))}{closed_at_text}."
         return Message(f"{ending} {subject}", [prompt, *_notes([ending]), _buttons(_link("Open", link))])
-    data = data_of(request)
+    payload_text = data_of(request)
     reminder = [_section("This request still needs an answer.")] if is_reminder else []
+    # The notes need the request's stored rules, which may be unreadable if it is damaged.
     notes = [] if request.damaged else [*notes_on(state, request.workflow, at)]
     buttons = [_link("Open", link)]
-    if request.kind == "approval" and data is None:
+    if request.kind == "approval" and payload_text is None:
         notes.append("Open the request to see everything and decide.")
     elif request.kind == "approval":
-        value = encode(list(Version(request.id, request.seen)))
-        confirm = {"title": _plain("Approve?"), "text": _plain(subject)}
-        confirm |= {"confirm": _plain("Approve"), "deny": _plain("Cancel")}
-        buttons += [_button("Approve", "primary", value) | {"confirm": confirm}, _button("Reject", "danger", value)]
-    shown = [_section(data)] if data else []
-    return Message(subject, [*reminder, prompt, *shown, *_notes(notes), _buttons(*buttons)])
+        button_value = encode(list(Version(request.id, request.seen)))
+        # Slack shows this dialog itself, and sends the button press only if the person confirms.
+        confirm_dialog = {"title": _plain("Approve?"), "text": _plain(subject)}
+        confirm_dialog |= {"confirm": _plain("Approve"), "deny": _plain("Cancel")}
+        buttons += [
+            _button("Approve", "primary", button_value) | {"confirm": confirm_dialog},
+            _button("Reject", "danger", button_value),
+        ]
+    payload_blocks = [_section(payload_text)] if payload_text else []
+    return Message(subject, [*reminder, prompt, *payload_blocks, *_notes(notes), _buttons(*buttons)])
 
 
 def notice(text: str, button: str = "", link: str = "") -> Message:
-    """What one person is told of a click, perhaps with a button that opens a link."""
+    """Return a short reply to a button press. With a `link`, the reply has a link button labeled `button`."""
     return Message(text, [_section(clean(text)), *([_buttons(_link(button, link))] if link else [])])
 
 
 def reason_view(version: Version, channel: str, prompt: str) -> Block:
-    """The window that asks why somebody rejects a request; it gives back what it was made for."""
+    """Return the modal (Slack's dialog) that asks for the reason of a rejection.
+
+    Slack sends ``private_metadata`` back on submission, which tells `parse_click` the request's version and the
+    channel.
+    """
     field = {
         "type": "plain_text_input",
         "action_id": "reason",
@@ -126,15 +146,19 @@ def reason_view(version: Version, channel: str, prompt: str) -> Block:
 
 
 def version_in(value: str) -> Version:
-    """The version that the value of a button names."""
+    """Parse the value of a vote button."""
     return Version(*decode(value))
 
 
 def data_of(request: Request) -> str | None:
-    """All that an approval is about, with a line for each value; None if a message cannot show everything.
+    """Return the payload of an approval as text, with a line for each value; "" if it has no payload.
 
-    Secrets are not sent to Slack, files are opened in the console, and changes by approvers are easier to read
-    there.
+    Return None if people should not decide from the message alone:
+
+    - The request is not an approval, or is damaged.
+    - An approver has edited the payload (`original` is set). Edits are easier to read in the console.
+    - The payload has files, which only the console opens, or secrets, which are not sent to Slack.
+    - The prompt would be truncated or redacted, or the payload is too long.
     """
     if request.kind != "approval" or request.damaged or request.original is not None or attachments_in(request.payload):
         return None
@@ -142,32 +166,32 @@ def data_of(request: Request) -> str | None:
         "" if request.payload is None else mark_invisible("\n".join(_lines(with_documents_described(request.payload))))
     )
     has_secret = redact(request.payload, fully=True, schema=request._redaction_schema) != request.payload
-    is_cut = str(prompt_of(request)) != mark_invisible(request.prompt)
-    if has_secret or is_cut or len(text) > DATA_CHARACTERS or text.count("\n") >= DATA_LINES:
+    is_prompt_incomplete = str(prompt_of(request)) != mark_invisible(request.prompt)
+    if has_secret or is_prompt_incomplete or len(text) > DATA_CHARACTERS or text.count("\n") >= DATA_LINES:
         return None
     return text
 
 
 def escaped(text: str) -> str:
-    """Text for a field in which Slack reads marks."""
+    """Escape the three characters with which Slack marks mentions and links in the `text` of a message."""
     return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
 
 
-def _lines(value: Any, name: str = "") -> Iterator[str]:
+def _lines(value: Any, path: str = "") -> Iterator[str]:
     """No line can pass for another field: those of a longer text begin with a bar."""
     if isinstance(value, dict) and value:
         for key, child in value.items():
-            shown = key if key.isprintable() else encode(key)
-            yield from _lines(child, f"{name}.{shown}" if name else shown)
+            key_text = key if key.isprintable() else encode(key)
+            yield from _lines(child, f"{path}.{key_text}" if path else key_text)
     elif isinstance(value, list) and value:
         for number, child in enumerate(value, 1):
-            yield from _lines(child, f"{name}[{number}]")
+            yield from _lines(child, f"{path}[{number}]")
     elif isinstance(value, str) and "\n" in value:
-        yield f"{name}:"
+        yield f"{path}:"
         yield from (f"| {line}" for line in value.split("\n"))
     else:
         text = value if isinstance(value, str) else encode(value)
-        yield f"{name}: {text}" if name else text
+        yield f"{path}: {text}" if path else text
 
 
 def _plain(text: str) -> Block:
@@ -175,7 +199,7 @@ def _plain(text: str) -> Block:
 
 
 def _section(text: str) -> Block:
-    """With `expand`, Slack folds nothing."""
+    """Return a block of plain text. ``expand`` keeps Slack from collapsing it, and a dash stands in for blank text."""
     return {"type": "section", "text": _plain(text if text.strip() else "–"), "expand": True}
 
 
@@ -188,6 +212,7 @@ def _sections(paragraph: Paragraph) -> list[Block]:
 
 
 def _notes(notes: Sequence[str]) -> list[Block]:
+    """Return a block that shows the notes in small print; no block if there are no notes."""
     return [{"type": "context", "elements": [_plain("\n".join(notes))]}] if notes else []
 
 
@@ -196,8 +221,10 @@ def _buttons(*buttons: Block) -> Block:
 
 
 def _link(name: str, url: str) -> Block:
+    """Return a button that opens a URL."""
     return {"type": "button", "action_id": "open", "text": _plain(name), "url": url}
 
 
 def _button(name: str, style: str, value: str) -> Block:
+    """Return a vote button. Its action ID is its label in lower case, which `parse_click` matches."""
     return {"type": "button", "action_id": name.lower(), "text": _plain(name), "style": style, "value": value}

@@ -1,4 +1,9 @@
-"""Socket Mode: the server opens a connection on which Slack sends interactions, so it needs no public address."""
+"""Receives button presses from Slack over Socket Mode.
+
+In Socket Mode the server opens a WebSocket to Slack, so it needs no public address. The SDK reads that connection in
+threads of its own. This module acknowledges each *interaction* (a button press or a submitted dialog) there, and
+handles it as a task on the event loop. `server/serve.py` enters `voting_in_slack` for as long as the server runs.
+"""
 
 from __future__ import annotations
 
@@ -23,6 +28,7 @@ if TYPE_CHECKING:
 
 _CHECK_INTERVAL_S: Final = 10.0
 _GRACE_S: Final = 5.0
+"""How long closing waits for the interactions that are being handled."""
 _BUFFER_BYTES: Final = 16_384
 _THREAD: Final = "osprotocol-slack"
 
@@ -38,6 +44,7 @@ class Socket:
     """
 
     def __init__(self, slack: Slack, handle: Callable[[dict[str, Any]], Awaitable[None]]) -> None:
+        # That module imports slack-sdk, which is an optional dependency.
         from osprotocol.server.channels.slack.connection import Connection
 
         self._handle, self._loop = handle, asyncio.get_running_loop()
@@ -50,7 +57,7 @@ class Socket:
         self._client.socket_mode_request_listeners.append(self._on_request)
 
     async def keep_open(self) -> None:
-        """Connect, and reconnect whenever the connection is lost."""
+        """Connect, and reconnect whenever the connection is lost, until cancelled. Log one warning for each outage."""
         has_warned = False
         while True:
             is_open = False
@@ -62,6 +69,7 @@ class Socket:
             await asyncio.sleep(_CHECK_INTERVAL_S)
 
     def _connect(self) -> bool:
+        """Open a new connection, blocking, and return whether that succeeded."""
         self._client.connect_to_new_endpoint()
         return self._client.is_connected()
 
@@ -74,6 +82,8 @@ class Socket:
                     self._loop.call_soon_threadsafe(self._dispatch, request.payload)
 
     def _dispatch(self, payload: dict[str, Any]) -> None:
+        """Start a task that handles an interaction. This runs on the event loop."""
+
         async def handle() -> None:
             with self._errors.guard("cannot handle a click in Slack"):
                 await self._handle(payload)
