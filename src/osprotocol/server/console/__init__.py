@@ -1,4 +1,8 @@
-"""The console: pages for people who watch runs and answer them."""
+"""The web console: HTML pages on which people watch runs, control them, and answer their requests.
+
+The pages are rendered on the server from Jinja templates, and work without JavaScript. `README.md` in this directory
+says how to add one.
+"""
 
 from __future__ import annotations
 
@@ -33,9 +37,9 @@ __all__ = ["error_page", "routes"]
 
 
 def routes() -> list[BaseRoute]:
-    """Every page, and the files that they load."""
-    pages = (
+    """Return the routes of all pages and of their static files."""
+    modules = (
         today, inbox, request, run, runs, many, workflows, schedules, workers, find, audit, settings, reach, devices,
         webhooks, pauses, reassign, slack, sign_in, sso, static_files,
     )  # fmt: skip
-    return [route for page in pages for route in page.router.routes]
+    return [route for module in modules for route in module.router.routes]

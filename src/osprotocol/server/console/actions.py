@@ -1,6 +1,8 @@
-"""The control actions that a run's state suggests, and the wording of their results. Pure.
+"""Says which control actions (pause, resume, cancel, retry, retry-now) suit a run's state, and words their results.
 
-`offers.py` asks the engine which of them it would accept.
+The functions are pure and look only at a snapshot, so their actions are candidates. `offers.py` then asks the engine
+which of them it would accept. ``retry`` starts a new run from an ended one; ``retry-now`` cuts short the wait of a run
+that is between two tries (`RunSnapshot.retrying`).
 """
 
 from __future__ import annotations
@@ -29,7 +31,11 @@ def available_actions(run: RunSnapshot) -> tuple[Action, ...]:
 
 
 def page_actions(run: RunSnapshot) -> tuple[Action, ...]:
-    """As `available_actions`, for a run's own page. That can also move a run whose cancel is under way, or force it."""
+    """Return the actions that suit a run's current state, for the run's own page.
+
+    Unlike in `available_actions`, a run that is being cancelled can still be resumed, woken with ``retry-now``, or
+    cancelled again by force.
+    """
     if run.status.is_final:
         return available_actions(run)
     is_suitable: dict[Action, bool] = {
@@ -43,11 +49,14 @@ def page_actions(run: RunSnapshot) -> tuple[Action, ...]:
 
 def actions_on(statuses: Sequence[RunStatus]) -> tuple[Action, ...]:
     """Return the actions that may apply to runs with any of these statuses; all actions if there are no statuses."""
-    return tuple(name for name, one in ACTION_BY_NAME.items() if not statuses or set(statuses) & set(one.statuses))
+    return tuple(
+        name for name, action in ACTION_BY_NAME.items() if not statuses or set(statuses) & set(action.statuses)
+    )
 
 
 def is_paused(run: RunSnapshot) -> bool:
     """Return whether the run itself is paused. A pause inherited from its parent does not count."""
+    # An inherited pause names the run that it comes from.
     return any(wait.kind == "paused" and wait.run_id is None for wait in run.waiting_on)
 
 
@@ -57,6 +66,7 @@ def result_word(action: Action, run: RunSnapshot) -> str:
         case "cancel":
             return "cancelled" if run.status is RunStatus.CANCELLED else "cancelling"
         case "pause":
+            # A pause is settled once the steps that were running have finished.
             is_settled = all(wait.settled for wait in run.waiting_on if wait.kind == "paused")
             return "paused" if is_settled else "pausing"
         case "resume" | "retry":
@@ -66,7 +76,13 @@ def result_word(action: Action, run: RunSnapshot) -> str:
 
 
 def rejection_text(code: str | None, message: str, run_id: str) -> str:
-    """Return why an action was rejected, worded for a page that already names the run and its successor."""
+    """Reword the error of a rejected action for a page that already names the run and its successor.
+
+    Args:
+        code: the error's code.
+        message: the error's message.
+        run_id: the id of the run, which is removed from the start of the message.
+    """
     if code == AlreadyRetriedError.code:
         return "another person already retried it"
     return without_run_prefix(message, run_id)

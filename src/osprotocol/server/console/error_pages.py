@@ -1,4 +1,8 @@
-"""The content of error pages: a readable explanation, and links to continue from. Pure."""
+"""Words an error for people: the title, explanation and links of the console's error page.
+
+`error_page` in `rendering.py` passes the result to the template ``error.html``. The links depend on the *section* of
+the console, which is the first segment of the path, such as ``runs`` in ``/runs/abc``. The module is pure.
+"""
 
 from __future__ import annotations
 
@@ -18,6 +22,7 @@ _LINK_BY_SECTION = {
     "audit": ("/audit", "Audit"),
     "settings": ("/settings", "Settings"),
 }
+"""The path and the label of each section's main page."""
 _ITEM_LABEL_BY_SECTION = {"runs": "The run", "requests": "The request", "workflows": "The workflow"}
 _WORDINGS: tuple[tuple[type[e.OSProtocolError], str, str], ...] = (
     (
@@ -39,22 +44,28 @@ _WORDINGS: tuple[tuple[type[e.OSProtocolError], str, str], ...] = (
     (e.TooManyRequestsError, "Too many requests", ""),
     (e.EngineError, "The server cannot do that now", ""),
 )
-"""The error type, a title with a placeholder for a name, and a text; an empty text means the error's own message."""
+"""Rows of an error type, a title and a text. The first row whose type matches is used.
+
+A ``{}`` in the title stands for the id or name in the error. An empty text means the error's own message.
+"""
 
 
 def error_page_of(error: e.OSProtocolError, path: str) -> dict[str, Any]:
-    """Return the content of an error page: title, text, code, and links (``ways``), the most useful first.
+    """Return what the error page shows for an error at a URL path.
 
-    Args:
-        error: the error to explain.
-        path: the path of the requested URL.
+    The keys are ``title``, ``text``, ``code`` (the HTTP status and the error's code) and ``ways``. The last has the
+    links from which to continue, as pairs of a path and a label, with the most useful first.
     """
     is_http_error = error.code == "usage"  # the HTTP layer itself rejected the request
     message = str(error)
     title, text = "That did not work", f"{message[:1].upper()}{message[1:]}{'' if message.endswith('.') else '.'}"
-    wording = next((one for one in _WORDINGS if isinstance(error, one[0])), None)
+    wording = next((row for row in _WORDINGS if isinstance(error, row[0])), None)
     if wording is not None:
-        name = next((getattr(error, one) for one in ("request_id", "run_id", "name") if hasattr(error, one)), "")
+        name = next(
+            (getattr(error, attribute) for attribute in ("request_id", "run_id", "name") if hasattr(error, attribute)),
+            "",
+        )
+        # `wording[1]` is the row's title, and `wording[2]` its text.
         title = wording[1].format(f"“{name[:_MAX_NAME_CHARACTERS]}{'…' if len(name) > _MAX_NAME_CHARACTERS else ''}”")
         text = wording[2] or text
     elif error.http_status == 404:
@@ -62,9 +73,10 @@ def error_page_of(error: e.OSProtocolError, path: str) -> dict[str, Any]:
         text = f"Nothing was found at {path[:_MAX_NAME_CHARACTERS]}." if is_http_error else text
     elif error.http_status == 405:
         title, text = "This action is not possible here", "The page exists, but not for this kind of request."
-    parts = path.strip("/").split("/")
-    links = [_LINK_BY_SECTION[parts[0]]] if parts[0] in _LINK_BY_SECTION else []
-    if len(parts) > 2 and is_http_error and parts[0] in _ITEM_LABEL_BY_SECTION:
-        links.insert(0, (f"/{parts[0]}/{quote(parts[1], safe='')}", _ITEM_LABEL_BY_SECTION[parts[0]]))
+    segments = path.strip("/").split("/")
+    links = [_LINK_BY_SECTION[segments[0]]] if segments[0] in _LINK_BY_SECTION else []
+    # For an unknown path below an item, such as /runs/abc/typo, the item's own page probably exists.
+    if len(segments) > 2 and is_http_error and segments[0] in _ITEM_LABEL_BY_SECTION:
+        links.insert(0, (f"/{segments[0]}/{quote(segments[1], safe='')}", _ITEM_LABEL_BY_SECTION[segments[0]]))
     code = str(error.http_status) if is_http_error else f"{error.http_status} {error.code}"
     return {"title": title, "text": text, "code": code, "ways": (*links, ("/today", "Today"))}

@@ -1,4 +1,8 @@
-"""The decimal mark of the person for whom a page is being made."""
+"""Remembers the reader's decimal mark (point or comma) while a page is being served.
+
+``1.250`` means different numbers in English and German, so pages need the mark to show and parse numbers. It comes from
+the ``Accept-Language`` header, and is kept in a context variable so that it need not be passed through every call.
+"""
 
 from __future__ import annotations
 
@@ -12,10 +16,13 @@ _mark: ContextVar[Mark] = ContextVar("decimal_mark", default=None)
 
 
 async def note_language(request: Request) -> None:
-    """A dependency of every page. It is a coroutine so that it runs in the context of the route."""
+    """Store the decimal mark of the browser's language. `page_router` makes this a dependency of every page.
+
+    It must be a coroutine: FastAPI runs a plain function in a thread, where the route would not see the variable.
+    """
     _mark.set(decimal_mark(request.headers.get("accept-language", "")))
 
 
 def readers_mark() -> Mark:
-    """The decimal mark of the browser's first language; None if that does not tell."""
+    """Return the decimal mark of the browser's first language; None if the language does not determine one."""
     return _mark.get()

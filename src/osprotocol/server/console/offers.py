@@ -1,6 +1,11 @@
-"""The actions that a page offers for runs: those that suit a run's state, and that the engine would accept.
+"""Decides which control buttons a page shows for a run.
 
-An action whose check would take too much reading is offered. The engine then gives its answer when it is used.
+`actions.py` lists the actions that suit a run's state. This module *previews* each of them: it applies the engine's own
+rules to a snapshot and changes nothing, so that no page has to copy those rules. The actions that pass are the run's
+*offer*, and the reason why one would be rejected is an *obstacle*.
+
+A preview has a budget of reads (`FOR_ONE_RUN`, `FOR_EACH_OF_MANY`). An action whose check would exceed the budget is
+offered anyway, and the engine decides when the button is pressed.
 """
 
 from __future__ import annotations
@@ -22,11 +27,12 @@ from osprotocol.server.state import ScopedState
 
 
 class Offer(NamedTuple):
-    """What can be done to one run.
+    """The actions that a page offers for one run.
 
     Attributes:
-        actions: the names of the actions that the engine would accept.
-        obstacle_by_action: why it would reject the others that suit the run's state, as a clause after "because".
+        actions: the names of the actions that the engine would accept; empty if the user may not control runs.
+        obstacle_by_action: why the engine would reject each other action that suits the run's state, worded to follow
+            "because".
     """
 
     actions: tuple[str, ...]
@@ -34,37 +40,42 @@ class Offer(NamedTuple):
 
 
 def previews_of(state: ScopedState) -> ActionPreviews:
-    """Return the previews for the person who is signed in."""
+    """Return the object that previews actions for the signed-in user."""
     return ActionPreviews(state.unscoped.engine, state.principal)
 
 
 async def offer_for_page(state: ScopedState, run: RunSnapshot, update: Update) -> Offer:
-    """Return the offer of a run's own page, which can also fork. `update` is where the page has read `run`."""
-    stored = unredacted(update)
-    # A retry reads the journal, which must come from the same snapshot as the state.
-    known = stored.state if isinstance(stored, StoredUpdate) and not run.status.is_final else None
+    """Return the offer for a run's own page, which can include ``fork``. `run` must have been read from `update`."""
+    stored_update = unredacted(update)
+    # Passing the state saves reading it again. That is not done for an ended run: the preview of a retry reads the
+    # journal, which must come from the same snapshot as the state.
+    run_state = stored_update.state if isinstance(stored_update, StoredUpdate) and not run.status.is_final else None
     commands: dict[str, ControlCommand | Fork] = {
         "fork": Fork(state.principal.name),
         **_commands(state, page_actions(run)),
     }
-    verdicts = await previews_of(state).verdicts({run.id: commands}, FOR_ONE_RUN, known)
+    verdicts = await previews_of(state).verdicts({run.id: commands}, FOR_ONE_RUN, run_state)
     return _offer(state, commands, verdicts[run.id].obstacles)
 
 
 async def offers_for(state: ScopedState, runs: Sequence[RunSnapshot]) -> dict[str, Offer]:
-    """Return the offer for each run of a list, by id."""
+    """Return the offer for each run of a list, by run id."""
     commands_by_run = {run.id: _commands(state, available_actions(run)) for run in runs}
-    asked = {run_id: commands for run_id, commands in commands_by_run.items() if commands}
-    verdicts = await previews_of(state).verdicts(asked, FOR_EACH_OF_MANY)
-    offers = {run_id: _offer(state, asked[run_id], verdict.obstacles) for run_id, verdict in verdicts.items()}
+    commands_to_preview = {run_id: commands for run_id, commands in commands_by_run.items() if commands}
+    verdicts = await previews_of(state).verdicts(commands_to_preview, FOR_EACH_OF_MANY)
+    offers = {
+        run_id: _offer(state, commands_to_preview[run_id], verdict.obstacles) for run_id, verdict in verdicts.items()
+    }
     return dict.fromkeys(commands_by_run, Offer((), {})) | offers
 
 
 def _commands(state: ScopedState, actions: Iterable[Action]) -> dict[str, ControlCommand]:
-    # The console asks before it retries a run for the second time, and then passes `again`.
+    """Return the command that each action would send, by the action's name."""
+    # An earlier retry is no obstacle: the console asks for confirmation in that case, and then passes `again`.
     return {name: ACTION_BY_NAME[name].command_with(by=state.principal.name, again=True) for name in actions}
 
 
 def _offer(state: ScopedState, candidates: Iterable[str], obstacle_by_action: Mapping[str, str]) -> Offer:
+    """Return the offer of those candidates that have no obstacle."""
     accepted = tuple(action for action in candidates if action not in obstacle_by_action)
     return Offer(accepted if state.principal.may(Permission.STEER) else (), obstacle_by_action)

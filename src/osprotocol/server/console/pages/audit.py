@@ -1,4 +1,8 @@
-"""Audit: what people did, as a list with filters and as a file."""
+"""The audit page, which lists who did what, and its two downloads.
+
+The list shows the newest entries first. Entries are numbered, and the query parameter ``before`` pages back from a
+number. One download has the entries as they are; the other has only the decisions on requests in a period.
+"""
 
 from __future__ import annotations
 
@@ -24,24 +28,28 @@ router = page_router()
 
 Auditor = Annotated[Principal, allow(Permission.AUDIT)]
 _FIELDS = ("by", "run", "request")
+"""The query parameters that filter the entries: by actor, by run id and by request id."""
 
 
 def _asked(request: Request) -> dict[str, str]:
-    """The filter in the address."""
-    found = {name: request.query_params.get(name, "").strip()[: limits.ID_CHARACTERS] for name in _FIELDS}
-    return {name: value for name, value in found.items() if value}
+    """Return the filters that the URL sets, as keyword arguments for `read_audit`."""
+    value_by_name = {name: request.query_params.get(name, "").strip()[: limits.ID_CHARACTERS] for name in _FIELDS}
+    return {name: value for name, value in value_by_name.items() if value}
 
 
 @router.get("/audit")
 async def audit_page(request: Request, state: RequestState, principal: Auditor) -> HTMLResponse:
-    """The newest records, or those before a number."""
+    """Show one page of audit entries. With ``?verify``, also verify that the audit log has not been altered.
+
+    An unknown query parameter is reported above the list, which is still shown.
+    """
     problem: InvalidOptionError | None = None
     try:
         check_filters(request, (*_FIELDS, "before", "verify"))
     except InvalidOptionError as error:
         problem = error
-    start, asked = number_in(request, "before"), _asked(request)
-    entries, following = await read_audit(state, **asked, before=start, limit=limits.PAGE_SIZE_DEFAULT)
+    before, filters = number_in(request, "before"), _asked(request)
+    entries, next_before = await read_audit(state, **filters, before=before, limit=limits.PAGE_SIZE_DEFAULT)
     return await render(
         request,
         "audit.html",
@@ -49,9 +57,10 @@ async def audit_page(request: Request, state: RequestState, principal: Auditor) 
         problem=problem,
         entries=entries,
         titles=await _titles(state, entries),
-        following=following,
-        asked=Given(asked),
-        before=start,
+        following=next_before,
+        asked=Given(filters),
+        before=before,
+        # A principal who is restricted to some workflows does not get the names of all users.
         people=sorted(user.name for user in await state.services.users.all()) if principal.workflows is None else (),
         head=await state.services.audit_log.head(),
         checked=await state.services.audit_log.verify() if "verify" in request.query_params else "",
@@ -59,20 +68,20 @@ async def audit_page(request: Request, state: RequestState, principal: Auditor) 
 
 
 async def _titles(state: ScopedState, entries: Sequence[AuditEntry]) -> dict[str, str]:
-    """What the runs are about, by their ids, as far as they still exist."""
+    """Return the titles of the entries' runs, by run id. Runs that no longer exist are left out."""
     runs = await state.scoped.snapshots(list({entry.run_id for entry in entries if entry.run_id is not None}))
     return {run_id: run.title for run_id, run in runs.items()}
 
 
 @router.get("/audit/export.ndjson")
 async def export(request: Request, state: RequestState, principal: Auditor) -> Response:
-    """Every record under the filter, a JSON object a line, newest first."""
-    asked = _asked(request)
+    """Download all entries that match the filters as NDJSON (one JSON object on each line), newest first."""
+    filters = _asked(request)
 
     async def lines() -> AsyncIterator[bytes]:
         before: int | None = None
         while True:
-            entries, before = await read_audit(state, **asked, before=before, limit=limits.PAGE_SIZE)
+            entries, before = await read_audit(state, **filters, before=before, limit=limits.PAGE_SIZE)
             if entries:
                 yield "".join(f"{encode(entry.to_wire())}\n" for entry in entries).encode()
             if before is None:
@@ -91,13 +100,23 @@ async def export_decisions(
     zone: str = "UTC",
     format: Literal["csv", "csv-semicolon", "ndjson"] = "csv",
 ) -> Response:
-    """What people decided in a period, as a file. The script of the page fills in the reader's time zone."""
-    place = zone_named(zone)
-    start = read_bound(since, "since", place) if since else None
-    end = read_bound(until, "until", place, is_end=True) if until else None
-    found = state.services.audit_log.export_decisions(start, end, principal.workflows)
+    """Download the decisions that people made on requests in a period, as CSV or NDJSON.
+
+    An empty `since` or `until` leaves that end of the period open. `zone` is the time zone of these bounds and of the
+    times in a CSV file; the page's script fills in the reader's zone.
+    """
+    time_zone = zone_named(zone)
+    start = read_bound(since, "since", time_zone) if since else None
+    end = read_bound(until, "until", time_zone, is_end=True) if until else None
+    decisions = state.services.audit_log.export_decisions(start, end, principal.workflows)
     if format == "ndjson":
-        chunks, kind, name = as_ndjson(found), "application/x-ndjson", "decisions.ndjson"
+        chunks, media_type, filename = as_ndjson(decisions), "application/x-ndjson", "decisions.ndjson"
     else:
-        chunks, kind, name = as_csv(found, "," if format == "csv" else ";", place), "text/csv", "decisions.csv"
-    return StreamingResponse(chunks, media_type=kind, headers={"Content-Disposition": f'attachment; filename="{name}"'})
+        chunks, media_type, filename = (
+            as_csv(decisions, "," if format == "csv" else ";", time_zone),
+            "text/csv",
+            "decisions.csv",
+        )
+    return StreamingResponse(
+        chunks, media_type=media_type, headers={"Content-Disposition": f'attachment; filename="{filename}"'}
+    )

@@ -1,4 +1,9 @@
-"""Notifications on phones and in browsers: turn them on for the device one uses, and try them."""
+"""The settings for Web Push: users add, remove and test the devices that show their notifications.
+
+A *device* is one browser's push subscription: an endpoint URL and two keys. ``static/push.js`` gets these from the
+browser and posts them here. The list is a section of the settings page, and has a page of its own for errors and test
+results. `server/outbound/push.py` needs the extra ``push``, so it is imported inside the functions.
+"""
 
 from __future__ import annotations
 
@@ -23,13 +28,22 @@ router = page_router()
 Answerer = Annotated[Principal, allow(Permission.ANSWER)]
 PATH = "/settings/devices"
 CAN_PUSH: Final = has_extra("push")
-"""Without the extra `push`, pages do not offer it."""
+"""Whether the extra ``push`` is installed. Without it, pages do not offer push notifications."""
 _BROWSERS = (("Edg", "Edge"), ("Firefox", "Firefox"), ("FxiOS", "Firefox"), ("Chrome", "Chrome"), ("Safari", "Safari"))
+"""Pairs of a ``User-Agent`` substring and a browser's name.
+
+The order matters: Edge's header also names Chrome, and Chrome's also names Safari.
+"""
 _SYSTEMS = ("iPhone", "iPad", "Android", "Windows", "Mac", "Linux")
+"""``User-Agent`` substrings. The order matters: an iPhone's header also names Mac, and Android's also names Linux."""
 
 
 async def device_values(state: ScopedState) -> dict[str, Any]:
-    """What the template `_devices.html` shows."""
+    """Return the variables of the template `_devices.html`.
+
+    ``devices`` is None if this user cannot get push notifications. ``push_key`` is the server's public key, which a
+    browser needs to subscribe.
+    """
     secret = await state.services.settings.get(SECRET_SETTING)
     if not CAN_PUSH or secret is None or not state.principal.may(Permission.ANSWER):
         return {"devices": None, "push_key": ""}
@@ -40,7 +54,7 @@ async def device_values(state: ScopedState) -> dict[str, Any]:
 
 @router.get(PATH)
 async def devices_page(request: Request, state: RequestState, principal: Answerer) -> HTMLResponse:
-    """The same as in the settings, with what went wrong."""
+    """Show the user's devices on a page of their own."""
     return await _page(request, state)
 
 
@@ -48,30 +62,32 @@ async def _page(
     request: Request,
     state: ScopedState,
     problem: OSProtocolError | None = None,
-    tried: list[tuple[str, str]] | None = None,
+    test_results: list[tuple[str, str]] | None = None,
 ) -> HTMLResponse:
+    """Render the devices page, with the error of a form or the results of `_try`."""
     status = 200 if problem is None else problem.http_status
     values = await device_values(state)
-    return await render(request, "devices.html", status=status, problem=problem, tried=tried or [], **values)
+    return await render(request, "devices.html", status=status, problem=problem, tried=test_results or [], **values)
 
 
 @router.post(PATH)
 async def change_devices(request: Request, state: RequestState, principal: Answerer) -> Response:
-    """Add the device whose browser sends this, remove one, or try all."""
+    """Add the browser that sends the form, remove a device, or test all devices, as the field ``action`` says."""
     form = await request.form(max_files=0)
-    given = Given({name: str(value) for name, value in form.items()})
+    # `Given` is a dict that returns "" for a missing key.
+    fields = Given({name: str(value) for name, value in form.items()})
     try:
         if not CAN_PUSH:
             raise InvalidOptionError("devices", "notifications need an extra; install osprotocol with [push]")
         if principal.session is None:
             raise NotPermittedError(principal.name, "change devices with a token", "sign in with a browser")
-        if given["action"] == "test":
-            return await _page(request, state, tried=await _try(request, state))
+        if fields["action"] == "test":
+            return await _page(request, state, test_results=await _try(request, state))
         with acting_as(principal):
-            if given["action"] == "remove":
-                await state.services.devices.remove(principal.name, given["id"])
-            elif given["action"] == "add":
-                await _add(request, state, given)
+            if fields["action"] == "remove":
+                await state.services.devices.remove(principal.name, fields["id"])
+            elif fields["action"] == "add":
+                await _add(request, state, fields)
             else:
                 raise InvalidOptionError("action", "must be add, remove or test")
     except OSProtocolError as error:
@@ -79,25 +95,29 @@ async def change_devices(request: Request, state: RequestState, principal: Answe
     return see("/settings?done=saved#devices")
 
 
-async def _add(request: Request, state: ScopedState, given: Given) -> None:
+async def _add(request: Request, state: ScopedState, fields: Given) -> None:
+    """Validate and store the push subscription in a submitted form."""
     from osprotocol.server.outbound.push import check_keys
 
-    check_keys(given["key"], given["auth"])
+    check_keys(fields["key"], fields["auth"])
     name = device_name(request.headers.get("user-agent", ""))
-    await state.services.devices.add(state.principal.name, name, given["endpoint"], given["key"], given["auth"])
+    await state.services.devices.add(state.principal.name, name, fields["endpoint"], fields["key"], fields["auth"])
 
 
 async def _try(request: Request, state: ScopedState) -> list[tuple[str, str]]:
-    """Send a line to each device; gives their names, and why it did not arrive."""
+    """Send a test notification to each of the user's devices, and remove those whose browser has unsubscribed.
+
+    Return each device's name with the reason why sending failed, which is "" on success.
+    """
     from osprotocol.server.outbound.push import push
 
-    secret, now, tried = (
+    secret, now, test_results = (
         await state.services.settings.get(SECRET_SETTING) or "",
         authenticator_of(request).clock.now(),
         list[tuple[str, str]](),
     )
     for device in await state.services.devices.of_user(state.principal.name):
-        answer = await push(
+        push_result = await push(
             device,
             "This is a test. Your requests arrive here.",
             url("/inbox"),
@@ -106,15 +126,15 @@ async def _try(request: Request, state: ScopedState) -> list[tuple[str, str]]:
             now=now,
             proxy=state.settings.outgoing_proxy,
         )
-        if answer.is_gone:
+        if push_result.is_gone:
             with acting_as(state.principal):
                 await state.services.devices.remove(state.principal.name, device.id)
-        tried.append((device.name, answer.problem or ""))
-    return tried
+        test_results.append((device.name, push_result.problem or ""))
+    return test_results
 
 
 def device_name(agent: str) -> str:
-    """``Safari on iPhone``, from what a browser says of itself."""
-    browser = next((name for mark, name in _BROWSERS if mark in agent), "Browser")
+    """Return a name such as ``Safari on iPhone`` for a ``User-Agent`` header. The name is only a label in the list."""
+    browser = next((name for substring, name in _BROWSERS if substring in agent), "Browser")
     system = next((name for name in _SYSTEMS if name in agent), "")
     return f"{browser} on {system}"[: limits.NAME_CHARACTERS] if system else browser

@@ -1,4 +1,8 @@
-"""Find anything: runs, workflows, schedules, people, pages and what can be done, by one field."""
+"""The console's global search: one field that finds runs, workflows, schedules, users, pages and actions.
+
+Runs are searched in the database, with a timeout. Everything else is a `Way`, a named link, and is matched in memory.
+Each user finds only what their permissions allow.
+"""
 
 from __future__ import annotations
 
@@ -23,18 +27,26 @@ from osprotocol.server.state import RequestState, ScopedState
 router = page_router()
 
 _RUNS = 8
+"""The most runs that one search returns."""
 _OF_A_KIND = 6
+"""The most links under one heading."""
 _LEAST_CHARACTERS = 2
-"""A single one is in nearly every run."""
+"""Shorter texts are not searched for in runs, because nearly every run contains a single character."""
 _SEARCH_S = 3.0
-"""Words that are in no run are looked for in all of them; the list of runs has the time for that."""
+"""The timeout of a search in runs.
+
+A text that no run contains makes the database scan all runs. After the timeout, the page links to the list of runs,
+which waits for the result.
+"""
 
 
 class Way(NamedTuple):
-    """Where a result leads.
+    """A search result other than a run.
 
     Attributes:
-        more: what it is, in a word or two; it is searched too.
+        href: the path that the result links to.
+        name: the text of the link.
+        more: a description in a few words, which is searched too.
     """
 
     href: str
@@ -61,61 +73,72 @@ _WAYS = (
     (Permission.ANSWER, Way("/settings#away", "Choose a deputy", "while you are away")),
     (Permission.ANSWER, Way("/settings#devices", "Install the app", "on your phone, with notifications")),
 )
+"""The fixed pages and actions that can be found, each with the permission that it needs."""
 
 
 @router.get("/find")
 async def find_page(
     request: Request, state: RequestState, principal: Annotated[Principal, allow(Permission.READ)], q: str = ""
 ) -> HTMLResponse:
-    """What fits the words in the address; without any, the pages and what can be done there."""
+    """Show what matches the search text `q`. Without a text, list all pages and actions."""
     text = q.strip()[: limits.SEARCH_CHARACTERS]
     groups = await _ways(state, text)
     is_searched = len(text) >= _LEAST_CHARACTERS
-    given = await _search(state, Filter(arguments=text)) if is_searched else []
+    runs_by_arguments = await _search(state, Filter(arguments=text)) if is_searched else []
     runs = await _runs(state, text) if is_searched else []
-    given = given and [run for run in given if all(one.id != run.id for one in runs or ())]
-    return await render(request, "find.html", text=text, runs=runs, given=given, is_searched=is_searched, groups=groups)
+    # Do not list a run twice. Either list is None if its search timed out, and the template needs to see that None.
+    runs_by_arguments = runs_by_arguments and [
+        run for run in runs_by_arguments if all(listed_run.id != run.id for listed_run in runs or ())
+    ]
+    return await render(
+        request, "find.html", text=text, runs=runs, given=runs_by_arguments, is_searched=is_searched, groups=groups
+    )
 
 
 async def _runs(state: ScopedState, text: str) -> list[RunSnapshot] | None:
-    """The newest runs that fit, found as in the list of runs; None if that takes too long."""
-    ending = id_ending(typed_id(text))
+    """Return the run whose full or short id is `text`, or else the newest runs that contain it; None on a timeout."""
+    # Pages abbreviate an id to its last characters, so people may paste that short form.
+    id_suffix = id_ending(typed_id(text))
     with suppress(OSProtocolError):
         run = (await state.engine.get(text)).read()
-        if run.id == text or (ending and run.id.endswith(ending)):
+        if run.id == text or (id_suffix and run.id.endswith(id_suffix)):
             return [run]
-    return await _search(state, Filter(text=ending or text))
+    return await _search(state, Filter(text=id_suffix or text))
 
 
-async def _search(state: ScopedState, chosen: Filter) -> list[RunSnapshot] | None:
+async def _search(state: ScopedState, run_filter: Filter) -> list[RunSnapshot] | None:
+    """Return the newest runs that match a filter; None on a timeout."""
     try:
         async with asyncio.timeout(_SEARCH_S):
-            return list((await state.engine.list_runs(chosen, _RUNS, None)).items)
+            return list((await state.engine.list_runs(run_filter, _RUNS, None)).items)
     except TimeoutError:
         return None
 
 
 async def _ways(state: ScopedState, text: str) -> dict[str, list[Way]]:
-    """What fits besides runs, by its kind."""
+    """Return the matching results other than runs, by the heading under which the page lists them."""
     principal = state.principal
-    ways = [way for needed, way in _WAYS if principal.may(needed)]
+    links = [link for permission, link in _WAYS if principal.may(permission)]
     if not text:
-        return {"Pages and actions": ways}
+        return {"Pages and actions": links}
     workflows = [(quote(name, safe=""), name) for name in sorted(state.engine._catalog().names)]
     if principal.may(Permission.START):
-        ways += [Way(f"/workflows/{path}/start", f"Start {name}") for path, name in workflows]
+        links += [Way(f"/workflows/{path}/start", f"Start {name}") for path, name in workflows]
     users = await state.services.users.all() if principal.may(Permission.PEOPLE) else []
     schedules = await state.engine.schedules()
-    found = {
+    links_by_heading = {
         "Workflows": [Way(f"/workflows/{path}", name) for path, name in workflows],
-        "Schedules": [Way(f"/schedules/{quote(one.name, safe='')}", one.name) for one in schedules],
-        "People": [Way(f"/settings#person-{quote(one.name)}", one.name, ", ".join(one.roles)) for one in users],
-        "Pages and actions": ways,
+        "Schedules": [Way(f"/schedules/{quote(schedule.name, safe='')}", schedule.name) for schedule in schedules],
+        "People": [Way(f"/settings#person-{quote(user.name)}", user.name, ", ".join(user.roles)) for user in users],
+        "Pages and actions": links,
     }
-    return {kind: [way for way in ways if _fits(text, way)][:_OF_A_KIND] for kind, ways in found.items()}
+    return {
+        heading: [link for link in links if _fits(text, link)][:_OF_A_KIND]
+        for heading, links in links_by_heading.items()
+    }
 
 
-def _fits(text: str, way: Way) -> bool:
-    """Whether every word that was typed is in the name or the words beside it."""
-    said = f"{way.name} {way.more}".casefold()
-    return all(word in said for word in text.casefold().split())
+def _fits(text: str, link: Way) -> bool:
+    """Return whether every word of the search text occurs in a link's name or description, ignoring case."""
+    searchable = f"{link.name} {link.more}".casefold()
+    return all(word in searchable for word in text.casefold().split())

@@ -1,4 +1,12 @@
-"""The inbox: what waits for this person, one after the other; and decisions on many at once."""
+"""The inbox: a list of the requests that wait for people, with one of them open beside the list.
+
+It has three views: ``mine`` (the open requests that the user may answer), ``all`` (every open request that the user may
+see) and ``done`` (recently answered ones). A single answer is posted to `request.py`; `decide_many` here approves or
+rejects several requests at once.
+
+`Request` is a run's request to people, and ``http`` is the HTTP request. A `Question` is a request that is prepared for
+display to one user. A request's ``seen`` identifies its version, so that a vote counts only for what was shown.
+"""
 
 from __future__ import annotations
 
@@ -32,8 +40,11 @@ router = page_router()
 Reader = Annotated[Principal, allow(Permission.READ)]
 Answerer = Annotated[Principal, allow(Permission.ANSWER)]
 VIEWS = (("mine", "Mine"), ("all", "All"), ("done", "Done"))
+"""The name and the tab label of each view."""
 GROUPS = {"today": "Today", "later": "Later", "open": "No deadline"}
+"""The headings of the list, by the key that `_group` returns."""
 _SHOWN = 50
+"""The number of requests on one page of the list."""
 
 
 @router.get("/inbox")
@@ -45,20 +56,31 @@ async def inbox(
     at: str | None = None,
     was: str | None = None,
 ) -> HTMLResponse:
-    """What waits, by deadline and then by age; the one that is looked at beside it."""
-    question, wrong = None, ""
+    """Show the inbox, ordered by deadline and then by age.
+
+    `at` is the id of the request to open beside the list. `was` is the id of the request that the user has just
+    answered, whose result is shown at the top. An invalid query parameter is reported above the list.
+    """
+    question, filter_error = None, ""
     try:
         check_filters(http, ("view", "workflow", "text", "at", "start", "was", "select"))
         if view not in dict(VIEWS):
             raise InvalidOptionError("view", f"must be one of {', '.join(dict(VIEWS))}")
     except InvalidOptionError as error:
-        wrong = str(error)
+        filter_error = str(error)
     if at is not None:
         question = await question_of(state, await state.engine.find_request(at))
-    done = await answering.answered_last(state, was)
-    status = InvalidOptionError.http_status if wrong else 200
+    just_answered = await answering.answered_last(state, was)
+    status = InvalidOptionError.http_status if filter_error else 200
     return await show(
-        http, state, view, question, start=number_in(http, "start") or 0, was=done, status=status, wrong=wrong
+        http,
+        state,
+        view,
+        question,
+        start=number_in(http, "start") or 0,
+        was=just_answered,
+        status=status,
+        wrong=filter_error,
     )
 
 
@@ -73,20 +95,34 @@ async def show(
     status: int = 200,
     **values: Any,
 ) -> HTMLResponse:
-    """The page; without a question, wide screens show the first one."""
+    """Render the inbox. `request.py` also calls this, to show an answer form again where it was submitted.
+
+    Args:
+        http: the HTTP request, whose URL has the filter.
+        state: the server, scoped to the user.
+        view: the name of the view; an unknown name means ``mine``.
+        question: the request to open beside the list. With None, wide screens show the first request of the page.
+        start: the offset of the page in the list.
+        was: the request that the user has just answered, if any.
+        status: the HTTP status of the response.
+        values: more template variables: ``trouble`` says why an answer was not recorded, ``field`` is the id of the
+            input at fault, and ``wrong`` is an error in the filter.
+    """
     view = view if view in dict(VIEWS) else "mine"
-    only = filter_in(http)
-    mine, everything, has_more = await eligibility.waiting(state, only)
-    items = {"mine": mine, "all": everything, "done": []}[view]
+    inbox_filter = filter_in(http)
+    mine, everything, has_more = await eligibility.waiting(state, inbox_filter)
+    view_requests = {"mine": mine, "all": everything, "done": []}[view]
     if view == "done":
-        items = await _done(state, only)
+        view_requests = await _done(state, inbox_filter)
     start = max(0, start)
-    shown = items[start : start + _SHOWN]
-    workflows = {only.workflow, *(one.workflow for one in (*everything, *items))}
-    workflows |= set(state.engine._catalog().names) if only.query else set()
+    page_requests = view_requests[start : start + _SHOWN]
+    # The choices of the workflow menu. A filter has already narrowed the lists, so in that case all of the server's
+    # workflows are added.
+    workflows = {inbox_filter.workflow, *(listed.workflow for listed in (*everything, *view_requests))}
+    workflows |= set(state.engine._catalog().names) if inbox_filter.query else set()
     is_chosen = question is not None
-    if question is None and shown:
-        question = await question_of(state, shown[0])
+    if question is None and page_requests:
+        question = await question_of(state, page_requests[0])
     return await render(
         http,
         "inbox.html",
@@ -94,12 +130,12 @@ async def show(
         view=view,
         views=VIEWS,
         counts={"mine": len(mine), "all": len(everything)},
-        items=shown,
+        items=page_requests,
         start=start,
         earlier=max(0, start - _SHOWN) if start else None,
-        later=start + _SHOWN if len(items) > start + _SHOWN else None,
+        later=start + _SHOWN if len(view_requests) > start + _SHOWN else None,
         is_full=has_more,
-        narrowed=only.query,
+        narrowed=inbox_filter.query,
         workflows=sorted(workflows - {""}),
         starters_text=starters_text,
         question=question,
@@ -116,37 +152,48 @@ async def show(
 
 
 def filter_in(http: HttpRequest) -> InboxFilter:
-    """The filter in the address. Links and forms pass it on."""
+    """Return the inbox filter in the URL. Links and forms pass it on, so that it survives an answer."""
     workflow, text = (http.query_params.get(name, "")[: limits.SEARCH_CHARACTERS] for name in ("workflow", "text"))
     return InboxFilter(mark_invisible(workflow.strip()), text.strip(), readers_mark())
 
 
 def _group(request: Request, moment: datetime) -> str:
-    """Under which heading a request stands; the script in the browser knows where the day of the reader ends."""
+    """Return the key in `GROUPS` of the heading for a request, by its deadline.
+
+    Days end in UTC here. The page's script regroups the list by the reader's time zone.
+    """
     if request.expires_at is None:
         return "open"
     return "today" if request.expires_at.date() <= moment.date() else "later"
 
 
-async def _done(state: ScopedState, only: InboxFilter) -> list[Request]:
-    """What people decided last, newest first."""
-    found: dict[str, Request] = {}
+async def _done(state: ScopedState, inbox_filter: InboxFilter) -> list[Request]:
+    """Return up to one page of the requests that people answered most recently, newest first.
+
+    The answers are found in the audit log. Only its newest five pages are read, so older answers are not listed.
+    """
+    request_by_id: dict[str, Request] = {}
     before: int | None = None
     for _ in range(5):
         entries = await state.services.audit_log.entries(
             workflows=state.principal.workflows, before=before, limit=limits.PAGE_SIZE
         )
-        ids = dict.fromkeys(one.request_id for one in entries if one.action in ("request.vote", "request.respond"))
-        for request in await asyncio.gather(*(_known(state, one) for one in ids if one and one not in found)):
-            if request is not None and request.kind in eligibility.INBOX_KINDS and only.matches(request):
-                found[request.id] = request
-        if len(entries) < limits.PAGE_SIZE or len(found) >= _SHOWN:
+        request_ids = dict.fromkeys(
+            entry.request_id for entry in entries if entry.action in ("request.vote", "request.respond")
+        )
+        for request in await asyncio.gather(
+            *(_known(state, request_id) for request_id in request_ids if request_id and request_id not in request_by_id)
+        ):
+            if request is not None and request.kind in eligibility.INBOX_KINDS and inbox_filter.matches(request):
+                request_by_id[request.id] = request
+        if len(entries) < limits.PAGE_SIZE or len(request_by_id) >= _SHOWN:
             break
         before = entries[-1].number
-    return list(found.values())[:_SHOWN]
+    return list(request_by_id.values())[:_SHOWN]
 
 
 async def _known(state: ScopedState, request_id: str) -> Request | None:
+    """Return a request by its id; None if it cannot be read, for example because its run was deleted."""
     try:
         return await state.engine.find_request(request_id)
     except OSProtocolError:
@@ -158,8 +205,16 @@ async def _known(state: ScopedState, request_id: str) -> Request | None:
 
 @router.post("/inbox/bulk")
 async def decide_many(http: HttpRequest, state: RequestState, principal: Answerer) -> Response:
-    """Decide many approvals: first all of them are shown once more, then each gets its own result."""
+    """Approve or reject several requests. The form is posted twice.
+
+    1. The post from the inbox records nothing. It shows the selected requests in full, each with a checkbox.
+    2. The post from that page has the field ``confirmed``. It votes on each request separately and shows the results.
+
+    With ``?recount``, the confirmation page is shown again, with the total amounts of the requests that are checked
+    now.
+    """
     form = await http.form()
+    # Each checkbox has the value "<request id> <seen>". The slice drops the separator, which leaves that pair.
     picks = [str(value).partition(" ")[::2] for value in form.getlist("pick")][: limits.PAGE_SIZE]
     decision, reason = str(form.get("decision", "")), str(form.get("reason", ""))
     view = "all" if form.get("view") == "all" else "mine"
@@ -167,22 +222,26 @@ async def decide_many(http: HttpRequest, state: RequestState, principal: Answere
         problem = "Choose at least one request." if not picks else "Choose Approve or Reject."
         return await show(http, state, view, None, status=422, trouble=problem)
     if not form.get("confirmed") or "recount" in http.query_params:
-        known = [(await _known(state, request_id), seen) for request_id, seen in picks]
-        chosen = [(await question_of(state, one), seen) for one, seen in known if one is not None]
-        # Nothing is ticked for the reader that they cannot have seen, unless they ticked it on this page before.
-        may_be_folded = decision == "reject" or "recount" in http.query_params
-        ticked = {
+        requests_and_versions = [(await _known(state, request_id), seen) for request_id, seen in picks]
+        questions_and_versions = [
+            (await question_of(state, one), seen) for one, seen in requests_and_versions if one is not None
+        ]
+        # A request is checked in advance only if it is unchanged since it was selected, and no part of it is collapsed.
+        # Collapsed parts do not matter for a rejection, or on a recount, where the reader has already checked the box
+        # on this page.
+        allows_collapsed = decision == "reject" or "recount" in http.query_params
+        checked_payload_by_id = {
             one.request.id: one.request.payload
-            for one, seen in chosen
-            if one.can_answer and seen == one.request.seen and (may_be_folded or not one.folded)
+            for one, seen in questions_and_versions
+            if one.can_answer and seen == one.request.seen and (allows_collapsed or not one.folded)
         }
         return await render(
             http,
             "decide_many.html",
-            chosen=chosen,
-            ticked=ticked,
-            totals=totals_of(list(ticked.values()), readers_mark()),
-            deleted=len(known) - len(chosen),
+            chosen=questions_and_versions,
+            ticked=checked_payload_by_id,
+            totals=totals_of(list(checked_payload_by_id.values()), readers_mark()),
+            deleted=len(requests_and_versions) - len(questions_and_versions),
             decision=decision,
             reason=reason,
             view=view,
@@ -195,8 +254,9 @@ async def decide_many(http: HttpRequest, state: RequestState, principal: Answere
         reason=reason.strip() or None,
         requests=tuple(votes.values()),
     )
-    told = await each(votes, principal, lambda request_id: decide(state, body, votes[request_id]))
-    results = [(one, await _known(state, one.id)) for one in sorted(told, key=lambda one: one.ok)]
+    vote_results = await each(votes, principal, lambda request_id: decide(state, body, votes[request_id]))
+    # Failures come first.
+    results = [(one, await _known(state, one.id)) for one in sorted(vote_results, key=lambda one: one.ok)]
     return await render(
         http,
         "decide_many.html",

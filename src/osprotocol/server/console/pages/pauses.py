@@ -1,4 +1,7 @@
-"""The buttons that pause and resume a whole queue or workflow."""
+"""The route behind the buttons that pause and resume a whole queue or workflow.
+
+It has no page of its own: the buttons are on the Today page and on the pages of workflows.
+"""
 
 from __future__ import annotations
 
@@ -16,6 +19,7 @@ from osprotocol.server.state import RequestState
 router = page_router()
 
 _PAGES_WITH_BUTTONS = re.compile(r"/today|/workflows(/[\w.:-]+)?", re.ASCII)
+"""The only paths that the route redirects back to, so that a crafted URL cannot lead to another site."""
 
 
 @router.post("/pauses/{kind}/{name}/{action}")
@@ -27,8 +31,10 @@ async def change_pause(
     principal: Annotated[Principal, allow(Permission.STEER)],
     back: str = "",
 ) -> Response:
-    """Pause or resume, and return to the page of the button."""
+    """Pause or resume a queue or workflow, and redirect to `back`, the path of the page with the button."""
     with acting_as(principal):
-        info = await state.engine.set_paused(kind, name, action == "pause", None, principal.name)
-    done = "paused-unconfirmed" if info.paused_at and info.warnings else f"{action}d"
-    return see(f"{back if _PAGES_WITH_BUTTONS.fullmatch(back) else '/today'}?done={done}")
+        # The None is the reason, for which these buttons do not ask.
+        pause_info = await state.engine.set_paused(kind, name, action == "pause", None, principal.name)
+    # The key selects a text from `NOTICES` in `rendering.py`. Warnings mean that workers have not confirmed the pause.
+    notice_key = "paused-unconfirmed" if pause_info.paused_at and pause_info.warnings else f"{action}d"
+    return see(f"{back if _PAGES_WITH_BUTTONS.fullmatch(back) else '/today'}?done={notice_key}")
