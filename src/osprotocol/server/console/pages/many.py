@@ -1,4 +1,13 @@
-"""What is done to many runs at once: what cannot be taken back is asked once, and each run has a result of its own."""
+"""Bulk actions in the console: pause, resume, cancel or retry many runs with one form.
+
+The form selects runs in one of two ways: *marked* runs are named by their checkboxes, and *matching* runs are all those
+that match a filter. Every stage posts to `steer_many`, and hidden fields carry the state between the posts:
+
+1. Cancel and retry cannot be undone, so ``runs_sure.html`` first asks for confirmation.
+2. The action is applied, and ``runs_done.html`` shows a result for each run.
+3. Matching runs are changed in batches. If more remain, that page has a form for the next batch, which
+   ``static/portions.js`` submits at once.
+"""
 
 from __future__ import annotations
 
@@ -35,23 +44,29 @@ from osprotocol.server.state import RequestState, ScopedState
 router = page_router()
 
 PORTION = limits.PAGE_SIZE
-"""Of all runs that match, so many are changed by one request."""
+"""The most matching runs that one HTTP request changes."""
 _ASKED = ("cancel", "retry")
+"""The actions that need confirmation."""
 _NAMED = 20
-"""Of all runs that match, so many are named before something is done to them."""
+"""The most matching runs, and the most rejected runs, that the confirmation page lists."""
 _PAGES_COUNTED = 10
+"""The most batches that are read to count the matching runs. Beyond that, the page says "more than"."""
 _COUNT = re.compile(r"([a-z]{1,20})=([0-9]{1,9})")
+"""Matches one entry of the form field ``so_far``, such as ``cancelled=200``."""
 
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """What somebody wants done.
+    """A bulk action, as its form describes it. The templates write these fields back into the next form.
 
     Attributes:
-        back: the address of the list that they came from, and `place` another page.
-        matching: the address of the runs; empty if each is named.
-        began: when the first of them was changed.
-        so_far: how many have which result already. Many runs are changed in portions, each with a form of its own.
+        action: what to do to each run.
+        reason: the reason that the user entered; may be "".
+        back: the query string of the list of runs that the user came from.
+        place: "today" if the user came from the Today page instead.
+        matching: the query string of the filter that selects the runs; "" if they are marked individually.
+        began: when the first batch was changed, in ISO 8601. The link to the new runs of a retry starts there.
+        so_far: the number of runs in earlier batches, by the word for their result.
     """
 
     action: Action
@@ -64,11 +79,12 @@ class Order:
 
 
 class Found(NamedTuple):
-    """Runs to which the action applies.
+    """The runs to which an action would be applied.
 
     Attributes:
-        number: how many there are.
-        is_more: whether there are more than were counted.
+        runs: the runs to list. Of matching runs, these are only the first few.
+        number: how many runs were counted.
+        is_more: whether counting stopped before the end.
     """
 
     runs: Sequence[RunSnapshot]
@@ -77,11 +93,12 @@ class Found(NamedTuple):
 
 
 class _Question(NamedTuple):
-    """What is shown for confirmation.
+    """The content of the confirmation page. The field names are variables of ``runs_sure.html``.
 
     Attributes:
-        known: marked runs that were retried before, and so are not among those `found`.
-        left: to how many marked runs the action does not apply.
+        found: the runs that confirming will change.
+        known: marked runs that were retried before. They are not in `found`; each gets a checkbox named ``again``.
+        left: how many selected runs will not change, because the action does not apply to them.
         rejected: some runs for which the engine would reject the action, each with the reason.
     """
 
@@ -91,20 +108,28 @@ class _Question(NamedTuple):
     rejected: Sequence[tuple[RunSnapshot, str]] = ()
 
 
-def _order(form: FormData, moment: datetime) -> Order:
+def _order(form: FormData, current_time: datetime) -> Order:
+    """Parse and validate the form of a bulk action.
+
+    Raises:
+        InvalidOptionError: the action is unknown, the reason is too long, or the filter is not valid.
+    """
     action, reason = str(form.get("action", "")), str(form.get("reason", "")).strip()
     if action not in ACTIONS:
         raise InvalidOptionError("action", f"must be one of {', '.join(ACTIONS)}")
     if len(reason) > limits.TEXT_CHARACTERS:
         raise InvalidOptionError("reason", f"is over the limit TEXT_CHARACTERS = {limits.TEXT_CHARACTERS}")
+    # Both fields are query strings. Keep only the parameters that the list of runs knows.
     back, matching = (
         urlencode([pair for pair in parse_qsl(str(form.get(name, ""))) if pair[0] in (*FIELDS, "cursor")])
         for name in ("back", "matching")
     )
+    # The user checked "Select all that match". Freeze the list's filter at this instant, so that later batches do not
+    # include runs that started since (for a retry, runs that ended since).
     if form.get("every"):
-        matching = settled(QueryParams(back), moment, ended=action == "retry")
+        matching = settled(QueryParams(back), current_time, ended=action == "retry")
     so_far = Counter({word: int(number) for word, number in _COUNT.findall(str(form.get("so_far", "")))})
-    began = str(form.get("began", "")) or written(moment)
+    began = str(form.get("began", "")) or written(current_time)
     return Order(action, reason, back, str(form.get("place", "")), matching, began, so_far)
 
 
@@ -113,70 +138,81 @@ async def steer_many(
     request: Request, state: RequestState, principal: Annotated[Principal, allow(Permission.STEER)]
 ) -> HTMLResponse:
     """Do one thing to each marked run, or to each that matches a filter. What cannot be taken back is shown first."""
+    # There is room for a full page of "run" fields, as many "again" fields, and the few others.
     form = await request.form(max_files=0, max_fields=2 * limits.PAGE_SIZE + 20)
     order = _order(form, now(request))
     engine = ScopedEngine(state.unscoped.engine, principal)
-    marked = _ids(form, "run")
-    chosen = selected(QueryParams(order.matching), now(request)) if order.matching else None
+    run_ids = _ids(form, "run")
+    run_filter = selected(QueryParams(order.matching), now(request)) if order.matching else None
 
     if not form.get("confirmed"):
-        if chosen is None:
-            question = await _question_about_marked(state, marked, order.action)
+        if run_filter is None:
+            confirmation = await _question_about_marked(state, run_ids, order.action)
         else:
-            question = await _question_about_matching(state, chosen, order.action)
-        if question is not None:
-            return await render(request, "runs_sure.html", order=order, **question._asdict())
+            confirmation = await _question_about_matching(state, run_filter, order.action)
+        if confirmation is not None:
+            return await render(request, "runs_sure.html", order=order, **confirmation._asdict())
 
-    following = None
-    if chosen is not None:
-        runs, following = await _portion(state, chosen, order.action, str(form.get("cursor", "")) or None)
-        marked = [run.id for run in runs]
-    repeated = _ids(form, "again")
+    next_cursor = None
+    if run_filter is not None:
+        runs, next_cursor = await _portion(state, run_filter, order.action, str(form.get("cursor", "")) or None)
+        run_ids = [run.id for run in runs]
+    retry_again_ids = _ids(form, "again")
     body = BulkBody(action=order.action, reason=order.reason or None)
     with acting_as(principal):
-        outcomes = await steer_named(state, body, [*marked, *repeated], again=repeated)
-    return await _show_outcomes(request, engine, order, outcomes, following)
+        outcomes = await steer_named(state, body, [*run_ids, *retry_again_ids], again=retry_again_ids)
+    return await _show_outcomes(request, engine, order, outcomes, next_cursor)
 
 
-async def _question_about_matching(state: ScopedState, chosen: Filter, action: Action) -> _Question | None:
+async def _question_about_matching(state: ScopedState, run_filter: Filter, action: Action) -> _Question | None:
     if action not in _ASKED:
         return None
-    question = await _count(state, chosen, action)
-    return question if question.found.number else None
+    confirmation = await _count(state, run_filter, action)
+    return confirmation if confirmation.found.number else None
 
 
-async def _question_about_marked(state: ScopedState, marked: list[str], action: Action) -> _Question | None:
+async def _question_about_marked(state: ScopedState, run_ids: list[str], action: Action) -> _Question | None:
+    """Return the confirmation for the marked runs; None if the action needs none, or would change no run."""
     if action not in _ASKED:
         return None
-    able, rejected = await _sorted_out(state, list((await state.scoped.snapshots(marked)).values()), action)
-    if not able:
+    accepted, rejected = await _sorted_out(state, list((await state.scoped.snapshots(run_ids)).values()), action)
+    if not accepted:
         return None
-    known = []
+    already_retried = []
     if action == "retry":
-        known = [run for run in able if run.successor is not None]
-        if len(able) == 1 and not known:
+        already_retried = [run for run in accepted if run.successor is not None]
+        if len(accepted) == 1 and not already_retried:
             return None  # the first retry of a single run needs no confirmation
-    fresh = [run for run in able if run not in known]
-    return _Question(Found(fresh, len(fresh)), known, left=len(marked) - len(able), rejected=rejected[:_NAMED])
+    not_retried = [run for run in accepted if run not in already_retried]
+    return _Question(
+        Found(not_retried, len(not_retried)),
+        already_retried,
+        left=len(run_ids) - len(accepted),
+        rejected=rejected[:_NAMED],
+    )
 
 
 async def _sorted_out(
     state: ScopedState, runs: Sequence[RunSnapshot], action: Action
 ) -> tuple[list[RunSnapshot], list[tuple[RunSnapshot, str]]]:
-    """Return the runs for which the engine would accept an action, and those for which it has a reason not to."""
+    """Return the runs for which the engine would accept an action, and the runs it would reject, each with the reason.
+
+    A run whose state does not suit the action is in neither list.
+    """
     offers = await offers_for(state, runs)
-    able = [run for run in runs if action in offers[run.id].actions]
+    accepted = [run for run in runs if action in offers[run.id].actions]
     reasons = ((run, offers[run.id].obstacle_by_action.get(action)) for run in runs)
-    return able, [(run, reason) for run, reason in reasons if reason is not None]
+    return accepted, [(run, reason) for run, reason in reasons if reason is not None]
 
 
 async def _show_outcomes(
-    request: Request, engine: ScopedEngine, order: Order, outcomes: Sequence[BulkResult], following: str | None
+    request: Request, engine: ScopedEngine, order: Order, outcomes: Sequence[BulkResult], next_cursor: str | None
 ) -> HTMLResponse:
-    """Show what became of each run, rejections first. `following` is the cursor of the next portion."""
+    """Show what became of each run, rejections first. `next_cursor` is the cursor of the next portion."""
     run_by_id = await engine.snapshots([outcome.run_id for outcome in outcomes])
     results = [(outcome, run_by_id.get(outcome.run_id)) for outcome in sorted(outcomes, key=lambda outcome: outcome.ok)]
-    words = order.so_far + Counter(
+    # The page's title names the counts in this order, so the reversal puts the successes first.
+    count_by_result = order.so_far + Counter(
         result_word(order.action, run) if outcome.ok and run else "refused" for outcome, run in reversed(results)
     )
     return await render(
@@ -184,36 +220,47 @@ async def _show_outcomes(
         "runs_done.html",
         order=order,
         results=results,
-        words=words,
+        words=count_by_result,
         refusal=rejection_text,
-        following=following,
+        following=next_cursor,
     )
 
 
 async def _portion(
-    state: ScopedState, chosen: Filter, action: Action, cursor: str | None
+    state: ScopedState, run_filter: Filter, action: Action, cursor: str | None
 ) -> tuple[list[RunSnapshot], str | None]:
-    meant = ACTION_BY_NAME[action]
-    chosen = replace(chosen, status=tuple(one for one in chosen.status if one in meant.statuses) or chosen.status)
-    selector = Selector(state.engine, meant.command_with(by=state.principal.name), chosen, only_applicable=True)
-    runs, following = await selector.page(PORTION, cursor, state.unscoped.engine.find)
-    return [run for run in runs if action in available_actions(run)], following
+    bulk_action = ACTION_BY_NAME[action]
+    # Drop the statuses to which the action never applies. If that leaves none, keep them all, because an empty tuple
+    # would match every status.
+    run_filter = replace(
+        run_filter,
+        status=tuple(status for status in run_filter.status if status in bulk_action.statuses) or run_filter.status,
+    )
+    selector = Selector(
+        state.engine, bulk_action.command_with(by=state.principal.name), run_filter, only_applicable=True
+    )
+    runs, next_cursor = await selector.page(PORTION, cursor, state.unscoped.engine.find)
+    return [run for run in runs if action in available_actions(run)], next_cursor
 
 
-async def _count(state: ScopedState, chosen: Filter, action: Action) -> _Question:
-    named: list[RunSnapshot] = []
+async def _count(state: ScopedState, run_filter: Filter, action: Action) -> _Question:
+    """Count the matching runs that an action would change, and return the confirmation with the first few of them."""
+    listed_runs: list[RunSnapshot] = []
     rejected: list[tuple[RunSnapshot, str]] = []
-    number, cursor = 0, None
+    accepted_count, cursor = 0, None
     for _ in range(_PAGES_COUNTED):
-        runs, cursor = await _portion(state, chosen, action, cursor)
-        able, unable = await _sorted_out(state, runs, action)
-        named += able[: _NAMED - len(named)]
-        rejected += unable
-        number += len(able)
+        runs, cursor = await _portion(state, run_filter, action, cursor)
+        accepted, batch_rejected = await _sorted_out(state, runs, action)
+        listed_runs += accepted[: _NAMED - len(listed_runs)]
+        rejected += batch_rejected
+        accepted_count += len(accepted)
         if cursor is None:
             break
-    return _Question(Found(named, number, cursor is not None), left=len(rejected), rejected=rejected[:_NAMED])
+    return _Question(
+        Found(listed_runs, accepted_count, cursor is not None), left=len(rejected), rejected=rejected[:_NAMED]
+    )
 
 
 def _ids(form: FormData, name: str) -> list[str]:
+    """Return the distinct run ids in the form fields of this name, at most one page of them."""
     return list(dict.fromkeys(str(run_id) for run_id in form.getlist(name)))[: limits.PAGE_SIZE]

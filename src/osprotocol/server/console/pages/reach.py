@@ -1,4 +1,8 @@
-"""Notifications: where people get them. A section of the settings, and a page of its own for what went wrong."""
+"""The settings for *reach*: the addresses at which a user or group gets notifications.
+
+Users add, remove and test their own addresses, and admins those of any *owner* (a user or a group). The list is a
+section of the settings page, and has a page of its own for errors and test results.
+"""
 
 from __future__ import annotations
 
@@ -24,25 +28,29 @@ AnyUser = Annotated[Principal, allow(Permission.OWN)]
 PATH = "/settings/reach"
 DELAYS = {"0": "immediately", "5": "after 5 minutes", "10": "after 10 minutes", "30": "after 30 minutes",
           "60": "after 1 hour", "240": "after 4 hours", "1440": "after 1 day"}  # fmt: skip
+"""The choices for how long a request must be open before an address is notified, as labels by minutes."""
 _MINUTE_MS = 60 * US_PER_S // US_PER_MS
 
 
 async def reach_values(request: Request, state: ScopedState) -> dict[str, Any]:
-    """What the template `_reach.html` shows: a person's own addresses, and for admins everybody's."""
+    """Return the variables of the template `_reach.html`: the user's own addresses, or everybody's for an admin.
+
+    ``keeps_reach`` says whether the user is such an admin. ``sent`` has the values that prefill the form.
+    """
     channels = request.app.state.channels.kinds
-    is_keeper = state.principal.may(Permission.PEOPLE)
+    is_user_admin = state.principal.may(Permission.PEOPLE)
     if not channels:
         reach = []
-    elif is_keeper:
+    elif is_user_admin:
         reach = await state.services.addresses.all()
     else:
         reach = [await state.services.addresses.get(state.principal.name)]
-    return {"reach": reach, "channels": channels, "delays": DELAYS, "keeps_reach": is_keeper, "sent": Given()}
+    return {"reach": reach, "channels": channels, "delays": DELAYS, "keeps_reach": is_user_admin, "sent": Given()}
 
 
 @router.get(PATH)
 async def reach_page(request: Request, state: RequestState, principal: AnyUser) -> HTMLResponse:
-    """The addresses, and a form for a new one."""
+    """Show the addresses, and the form that adds one, on a page of their own."""
     return await _page(request, state)
 
 
@@ -51,46 +59,54 @@ async def _page(
     state: ScopedState,
     *,
     problem: OSProtocolError | None = None,
-    sent: dict[str, str] | None = None,
-    tested: list[ReachTest] | None = None,
+    submitted: dict[str, str] | None = None,
+    test_results: list[ReachTest] | None = None,
 ) -> HTMLResponse:
-    values = {**await reach_values(request, state), "sent": Given(sent or {})}
+    values = {**await reach_values(request, state), "sent": Given(submitted or {})}
     status = 200 if problem is None else problem.http_status
     headers = {"Cache-Control": "no-store"}
     return await render(
-        request, "reach.html", status=status, headers=headers, problem=problem, tested=tested or (), **values
+        request, "reach.html", status=status, headers=headers, problem=problem, tested=test_results or (), **values
     )
 
 
 @router.post(PATH)
 async def change_reach(request: Request, state: RequestState, principal: AnyUser) -> Response:
-    """Add or remove an address, or try all of somebody's."""
+    """Add or remove an address, or test all addresses of an owner, as the field ``action`` says."""
     form = await request.form(max_files=0)
-    sent = {name: str(value).strip() for name, value in form.items()}
-    given = Given(sent)
-    owner = given["owner"] or principal.name
+    submitted = {name: str(value).strip() for name, value in form.items()}
+    # `Given` is a dict that returns "" for a missing key.
+    fields = Given(submitted)
+    owner = fields["owner"] or principal.name
     try:
         if identity(owner) != identity(principal.name):
             principal.check(Permission.PEOPLE)
-        if given["action"] == "test":
-            return await _page(request, state, tested=await try_reach(request, state, owner))
+        if fields["action"] == "test":
+            return await _page(request, state, test_results=await try_reach(request, state, owner))
+        # Notifications contain links that answer requests, so a leaked token must not be able to redirect them.
         principal.check_session("change addresses for notifications")
-        known = (await state.services.addresses.get(owner)).addresses
-        kept = [one for one in known if (one.channel, one.to) != (given["channel"], given["to"])]
-        if given["action"] == "add":
-            kept.append(_address(given))
-        elif given["action"] != "remove":
-            raise InvalidOptionError("action", f"{given['action'][:40]!r} does not exist")
+        current_addresses = (await state.services.addresses.get(owner)).addresses
+        # Both actions first drop the named address, so adding an existing address replaces its options.
+        new_addresses = [
+            address
+            for address in current_addresses
+            if (address.channel, address.to) != (fields["channel"], fields["to"])
+        ]
+        if fields["action"] == "add":
+            new_addresses.append(_address(fields))
+        elif fields["action"] != "remove":
+            raise InvalidOptionError("action", f"{fields['action'][:40]!r} does not exist")
         with acting_as(principal):
-            await state.services.addresses.set(owner, kept, by=principal.name)
+            await state.services.addresses.set(owner, new_addresses, by=principal.name)
     except OSProtocolError as error:
-        return await _page(request, state, problem=error, sent=sent)
+        return await _page(request, state, problem=error, submitted=submitted)
     return see("/settings?done=saved#reach")
 
 
-def _address(given: Given) -> Address:
-    if given["after"] not in DELAYS:
+def _address(fields: Given) -> Address:
+    """Build an address from the form. Its checkboxes also subscribe it to the results of runs, and to problems."""
+    if fields["after"] not in DELAYS:
         raise InvalidOptionError("after", "choose one of the listed times")
-    after_ms = int(given["after"]) * _MINUTE_MS
-    outcomes, problems = given["outcomes"] == "yes", given["problems"] == "yes"
-    return Address(channel=given["channel"], to=given["to"], after_ms=after_ms, outcomes=outcomes, problems=problems)
+    after_ms = int(fields["after"]) * _MINUTE_MS
+    outcomes, problems = fields["outcomes"] == "yes", fields["problems"] == "yes"
+    return Address(channel=fields["channel"], to=fields["to"], after_ms=after_ms, outcomes=outcomes, problems=problems)

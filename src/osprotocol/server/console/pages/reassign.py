@@ -1,4 +1,8 @@
-"""For admins: what waits for a person, and giving it to another."""
+"""The page on which an admin moves open requests from one approver to another.
+
+It is for requests that would otherwise be stuck, for example because their approver was disabled. The form has the
+fields ``from`` and ``to`` (the two names), ``reason``, and ``request``, which limits the move to one request id.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +32,7 @@ _LISTED = 50
 
 @router.get("/settings/reassign")
 async def reassign_page(request: Request, state: RequestState, principal: UserAdmin) -> HTMLResponse:
-    """The form, with the requests that wait for the person in ``from``, or with the one in ``request``."""
+    """Show the form, with the requests that wait for the user in ``?from=``, or only with the one in ``?request=``."""
     return await _page(
         request, state, Given({name: request.query_params.get(name, "") for name in ("from", "request")})
     )
@@ -36,54 +40,67 @@ async def reassign_page(request: Request, state: RequestState, principal: UserAd
 
 @router.post("/settings/reassign")
 async def reassign_in_console(request: Request, state: RequestState, principal: UserAdmin) -> Response:
-    """Reassign, and show what came of each request."""
+    """Reassign the requests and show the result for each. After reassigning a single request, redirect to its page."""
     form = await request.form(max_files=0, max_fields=10)
-    sent = Given({name: str(form.get(name, "")).strip() for name in _FIELDS})
+    fields = Given({name: str(form.get(name, "")).strip() for name in _FIELDS})
     try:
         for name in ("from", "to"):
-            if not sent[name]:
+            if not fields[name]:
                 raise InvalidOptionError(name, "enter a name")
         with acting_as(principal):
-            only, reason = sent["request"] or None, sent["reason"] or None
+            only_request_id, reason = fields["request"] or None, fields["reason"] or None
             results = await state.services.reassignment.reassign(
-                sent["from"], sent["to"], only, reason, by=principal.name
+                fields["from"], fields["to"], only_request_id, reason, by=principal.name
             )
     except OSProtocolError as error:
-        return await _page(request, state, sent, problem=error)
-    if only is not None and results:
+        return await _page(request, state, fields, problem=error)
+    if only_request_id is not None and results:
         return see(f"/requests/{quote(results[0].request_id, safe='')}")
-    return await _page(request, state, sent, results=results)
+    return await _page(request, state, fields, results=results)
 
 
 async def _page(
     request: Request,
     state: ScopedState,
-    values: Given,
+    fields: Given,
     *,
     problem: OSProtocolError | None = None,
     results: list[Reassignment] | None = None,
 ) -> HTMLResponse:
-    only = await state.engine.find_request(values["request"]) if values["request"] else None
-    waiting = await state.services.open_requests.waiting_for(values["from"]) if values["from"] and only is None else []
-    titles = {} if only is None else {only.id: title_of(only)}
+    """Render the page.
+
+    Args:
+        request: the HTTP request.
+        state: the server, scoped to the admin.
+        fields: the values of the form; a missing field reads as "".
+        problem: why the reassignment failed, if it did.
+        results: the result for each request; None if nothing was submitted, or the reassignment failed.
+    """
+    only_request = await state.engine.find_request(fields["request"]) if fields["request"] else None
+    waiting = (
+        await state.services.open_requests.waiting_for(fields["from"])
+        if fields["from"] and only_request is None
+        else []
+    )
+    titles = {} if only_request is None else {only_request.id: title_of(only_request)}
 
     async def add_title(request_id: str) -> None:
         with suppress(RequestNotFoundError, RunNotFoundError):  # deleted meanwhile
             titles[request_id] = title_of(await state.engine.find_request(request_id))
 
-    await asyncio.gather(*(add_title(one.request_id) for one in waiting[:_LISTED]))
+    await asyncio.gather(*(add_title(waiting_request.request_id) for waiting_request in waiting[:_LISTED]))
     users = await state.services.users.all()
     return await render(
         request,
         "reassign.html",
         status=200 if problem is None else problem.http_status,
         problem=problem,
-        values=values,
-        only=only,
+        values=fields,
+        only=only_request,
         waiting=waiting[:_LISTED],
         count_waiting=len(waiting),
         titles=titles,
         results=results,
         users=users,
-        is_disabled=any(one.disabled and one.name == values["from"] for one in users),
+        is_disabled=any(user.disabled and user.name == fields["from"] for user in users),
     )

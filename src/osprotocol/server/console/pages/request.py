@@ -1,4 +1,16 @@
-"""One request: what is asked, what each answer means, and answering it."""
+"""The page of one request, and the routes that answer and delegate it.
+
+The answer form also appears in the inbox and on a run's page, and always posts here. A person may also come by an
+*answer link* from a notification, without signing in; `principal.request` is then the id of the only request that the
+link allows. `Request` is a run's request to people, ``http`` is the HTTP request, and a *sheet* is a modal dialog.
+
+Besides the inputs of the answer itself (the ``entries``), the form has these fields:
+
+- ``decision``: the pressed button, such as ``approve``, ``reject``, ``respond``, or one that adds or removes a row.
+- ``seen``: the version of the request that the form showed. An answer counts only for that version.
+- ``viewed``: set once the person has seen the collapsed parts of the request.
+- ``from``: the page with the form: ``run``, an inbox view (``mine`` or ``all``), or else the request's own page.
+"""
 
 from __future__ import annotations
 
@@ -39,15 +51,15 @@ router = page_router()
 
 
 async def _find(state: ScopedState, request_id: str) -> Request:
-    """What people are asked under an id.
+    """Return the request with this id, if it is meant for people.
 
     Raises:
-        RequestNotFoundError: there is nothing, or nothing for people: a program sends a message.
+        RequestNotFoundError: there is no such request, or it waits for a message from a program.
     """
-    found = await state.engine.find_request(request_id)
-    if found.kind == "message":
-        raise RequestNotFoundError(found.run_id, request_id)
-    return found
+    request = await state.engine.find_request(request_id)
+    if request.kind == "message":
+        raise RequestNotFoundError(request.run_id, request_id)
+    return request
 
 
 @router.get("/requests/{request_id}")
@@ -57,9 +69,11 @@ async def request_page(
     state: RequestState,
     principal: Annotated[Principal, answer_links.allow(Permission.READ)],
 ) -> Response:
-    """A request by its address, for links in messages."""
+    """Show a request. The links in notifications lead here."""
+    # The answer link was not used, because the person is signed in. Remove its secret code from the URL, so that
+    # copying the URL does not pass the code on.
     if answer_links.FIELD in http.query_params and principal.request is None:
-        return see(f"/requests/{quote(request_id, safe='')}")  # who is signed in needs no link, and passes none on
+        return see(f"/requests/{quote(request_id, safe='')}")
     return await _show(http, state, await _find(state, request_id), Given())
 
 
@@ -70,7 +84,7 @@ async def request_file(
     state: RequestState,
     principal: Annotated[Principal, answer_links.allow(Permission.READ)],
 ) -> Response:
-    """A file of a request. The link in a message opens those of its own request."""
+    """Download a file from a request's payload. An answer link opens only the files of its own request."""
     return await file_response(state, request_id, sha256)
 
 
@@ -81,53 +95,86 @@ async def answer_request(
     state: RequestState,
     principal: Annotated[Principal, answer_links.allow(Permission.RESPOND)],
 ) -> Response:
-    """Take an answer for the revision that the form was made for; anything else comes back with what was typed."""
-    asked, entries = await _find(state, request_id), await entries_in(http)
-    sent = Given({name: first_of(entries, name) for name in entries})
-    changed = answering.form_of(asked, entries).edited(sent["decision"])
-    is_current = sent["seen"] == asked.seen
-    sheet = _sheet_of(asked, sent["decision"])
-    if _is_unclear(asked, sent["decision"], entries):
-        return await _show(http, state, asked, sent, entries=entries, status=422)
-    if changed is not None and is_current:
-        return await _show(http, state, asked, sent, entries=changed, sheet=sheet)
-    if sent["decision"] == "approve" and not sent["viewed"] and asked.status == "open" and is_current:
-        folded = folded_in(answering.prompt_of(asked), answering.payload_of(asked, principal))
-        if folded:
-            trouble = f"Part of the data is collapsed: {folded}. Expand it or tick the box, then approve."
-            place = f"viewed-{asked.id}"
+    """Record an answer and redirect, or show the form again with what the person has typed.
+
+    The form is shown again, and nothing is recorded, in these cases:
+
+    - The typed answer is ambiguous; see `_is_unclear`.
+    - The button only adds or removes a row of a list in the form.
+    - The person approves without having seen the collapsed parts.
+    - The answer is rejected, for example because it is invalid, or the request has changed or closed.
+    """
+    request, entries = await _find(state, request_id), await entries_in(http)
+    fields = Given({name: first_of(entries, name) for name in entries})
+    # This is None unless the button adds or removes a row.
+    entries_after_row_edit = answering.form_of(request, entries).edited(fields["decision"])
+    is_current = fields["seen"] == request.seen
+    sheet = _sheet_of(request, fields["decision"])
+    if _is_unclear(request, fields["decision"], entries):
+        return await _show(http, state, request, fields, entries=entries, status=422)
+    if entries_after_row_edit is not None and is_current:
+        return await _show(http, state, request, fields, entries=entries_after_row_edit, sheet=sheet)
+    if fields["decision"] == "approve" and not fields["viewed"] and request.status == "open" and is_current:
+        collapsed_amount = folded_in(answering.prompt_of(request), answering.payload_of(request, principal))
+        if collapsed_amount:
+            error_text = f"Part of the data is collapsed: {collapsed_amount}. Expand it or tick the box, then approve."
+            checkbox_id = f"viewed-{request.id}"
             return await _show(
-                http, state, asked, sent, entries=entries, sheet=sheet, status=422, trouble=trouble, field=place
+                http,
+                state,
+                request,
+                fields,
+                entries=entries,
+                sheet=sheet,
+                status=422,
+                trouble=error_text,
+                field=checkbox_id,
             )
     try:
-        if changed is not None:
-            raise StaleRequestError(asked.run_id, asked.id, sent["seen"][:90], asked.seen)
-        after = await answering.answer(state, asked, sent, entries)
+        if entries_after_row_edit is not None:
+            # A row was edited in an outdated form. Report that in the same way as an outdated answer.
+            raise StaleRequestError(request.run_id, request.id, fields["seen"][:90], request.seen)
+        answered = await answering.answer(state, request, fields, entries)
+    # This is a `RequestError` too, but there is no request left to show.
     except RequestNotFoundError:
         raise
     except (RequestError, NotPermittedError, UsageError) as error:
-        now = await state.engine.find_request(asked.id)
+        latest = await state.engine.find_request(request.id)
+        # Validation problems are shown at their inputs. Any other error gets one text above the form.
         problems = error.problems if isinstance(error, InvalidAnswerError) else ()
-        trouble, status = "" if problems else _in_words(error, now, principal), error.http_status
-        is_same = now.kind != "approval" or sent["seen"] == now.seen
-        typed = entries if is_same else None  # a change of what is no longer asked would undo the other one
+        error_text, status = "" if problems else _in_words(error, latest, principal), error.http_status
+        # If someone else has edited the approval meanwhile, drop this person's edits: submitting them again would undo
+        # the other person's.
+        can_keep_entries = latest.kind != "approval" or fields["seen"] == latest.seen
+        entries_to_keep = entries if can_keep_entries else None
         return await _show(
-            http, state, now, sent, entries=typed, problems=problems, sheet=sheet, status=status, trouble=trouble
+            http,
+            state,
+            latest,
+            fields,
+            entries=entries_to_keep,
+            problems=problems,
+            sheet=sheet,
+            status=status,
+            trouble=error_text,
         )
     if principal.request is not None:
-        return see(request_by_link.address_of(after.id, sent[answer_links.FIELD]))
-    return await _thanks(state, after, sent["from"], inbox.filter_in(http))
+        return see(request_by_link.address_of(answered.id, fields[answer_links.FIELD]))
+    return await _thanks(state, answered, fields["from"], inbox.filter_in(http))
 
 
 def _sheet_of(request: Request, decision: str) -> str:
-    """The dialog that a decision was sent from; empty if there is none."""
+    """Return the name of the dialog that a decision was submitted from; "" if it came from no dialog."""
     if request.kind == "approval":
         return "reject" if decision == "reject" else "approve"
     return decision if decision in ("approve", "reject") else ""
 
 
 def _is_unclear(request: Request, decision: str, entries: Entries) -> bool:
-    """Whether a person has typed a refusal, and has yet to say whether it means False or the text."""
+    """Return whether the person typed a word such as "no", and must still say whether it means False or that text.
+
+    This happens only for an agent's interrupt that accepts any value. The form then offers a button for each meaning.
+    """
     return request.status == "open" and decision in ("respond", "") and bool(answering.refusal_in(request, entries))
 
 
@@ -136,43 +183,62 @@ async def delegate_request(
     request_id: str, http: HttpRequest, state: RequestState, principal: Annotated[Principal, allow(Permission.ANSWER)]
 ) -> Response:
     """Let another person answer; what is wrong with that is said beside the request."""
-    asked, entries = await _find(state, request_id), await entries_in(http)
-    sent = Given({name: first_of(entries, name) for name in entries})
+    request, entries = await _find(state, request_id), await entries_in(http)
+    fields = Given({name: first_of(entries, name) for name in entries})
     try:
-        after = await answering.delegate(state, asked, sent["to"], sent["reason"])
+        delegated = await answering.delegate(state, request, fields["to"], fields["reason"])
     except RequestNotFoundError:
         raise
     except (RequestError, NotPermittedError, UsageError) as error:
-        now = await state.engine.find_request(asked.id)
-        said = {"trouble": str(error), "field": f"to-{now.id}", "to": sent["to"], "status": error.http_status}
-        return await _show(http, state, now, sent, entries=None, problems=(), sheet="delegate", **said)
-    return see(f"/requests/{quote(after.id, safe='')}")
+        latest = await state.engine.find_request(request.id)
+        error_variables = {
+            "trouble": str(error),
+            "field": f"to-{latest.id}",
+            "to": fields["to"],
+            "status": error.http_status,
+        }
+        return await _show(http, state, latest, fields, entries=None, problems=(), sheet="delegate", **error_variables)
+    return see(f"/requests/{quote(delegated.id, safe='')}")
 
 
-async def _thanks(state: ScopedState, after: Request, came_from: str, only: InboxFilter) -> Response:
-    """Where the answer leads: back to the run, on to the next request, or to the receipt."""
+async def _thanks(state: ScopedState, answered: Request, came_from: str, inbox_filter: InboxFilter) -> Response:
+    """Redirect after a recorded answer, according to the page that the form was on.
+
+    From a run's page, go back there. From the inbox, go to its next request. Otherwise show the answered request. In
+    the URL, ``was`` names the answered request, so that the page can confirm it, and ``at`` the request to open.
+    """
     if came_from == "run":
-        return see(f"/runs/{quote(after.run_id, safe='')}?{urlencode({'was': after.id})}")
+        return see(f"/runs/{quote(answered.run_id, safe='')}?{urlencode({'was': answered.id})}")
     if came_from in ("mine", "all"):
-        following = await next_of(state, came_from, after, only)
-        place = {"view": came_from, **only.query, **({"at": following} if following else {}), "was": after.id}
-        return see(f"/inbox?{urlencode(place)}")
-    return see(f"/requests/{quote(after.id, safe='')}")
+        next_request_id = await next_of(state, came_from, answered, inbox_filter)
+        query = {
+            "view": came_from,
+            **inbox_filter.query,
+            **({"at": next_request_id} if next_request_id else {}),
+            "was": answered.id,
+        }
+        return see(f"/inbox?{urlencode(query)}")
+    return see(f"/requests/{quote(answered.id, safe='')}")
 
 
-def _in_words(error: OSProtocolError, now: Request, principal: Principal) -> str:
+def _in_words(error: OSProtocolError, latest: Request, principal: Principal) -> str:
+    """Return the text that tells a person why their answer was not recorded. `latest` is the request as it is now."""
+    # `receipt` says how the request was answered and by whom, with "you" for this person. `_addition` is an optional
+    # last clause of the error's message.
     match error:
-        case RequestClosedError() | VoteConflictError() if has_answered(principal, now):
-            return f"{receipt(now, principal.name)} before, maybe in another tab. This answer was not recorded{error._addition}."
+        case RequestClosedError() | VoteConflictError() if has_answered(principal, latest):
+            return f"{receipt(latest, principal.name)} before, maybe in another tab. This answer was not recorded{error._addition}."
         case StaleRequestError():
             return (
                 "This request changed after you opened it, so your answer was not recorded. "
                 "Read the new version below, then answer again."
             )
         case RequestClosedError():
-            return f"{receipt(now, principal.name)}. Your answer came too late and was not recorded{error._addition}."
+            return (
+                f"{receipt(latest, principal.name)}. Your answer came too late and was not recorded{error._addition}."
+            )
         case _:
-            text = without_request_prefix(str(error), now.id)
+            text = without_request_prefix(str(error), latest.id)
             return f"Your answer was not recorded: {text}."
 
 
@@ -180,32 +246,42 @@ async def _show(
     http: HttpRequest,
     state: ScopedState,
     request: Request,
-    sent: Given,
+    fields: Given,
     *,
     entries: Entries | None = None,
     problems: tuple[tuple[str, str], ...] = (),
     sheet: str = "",
     **values: Any,
 ) -> HTMLResponse:
-    """The request where it was answered; `values` are for the template, with the status of the page.
+    """Render a request on the page where its form was: the page for answer links, the inbox, or the request's own page.
 
-    The sheet from which it was answered is open again, unless the page behind it has to be read first.
+    Args:
+        http: the HTTP request.
+        state: the server, scoped to the person.
+        request: the request to show.
+        fields: the first value of each submitted field; empty if no form was submitted.
+        entries: what to fill the answer's inputs with; None for their initial values.
+        problems: the validation errors, as pairs of a path in the answer and a text.
+        sheet: the dialog that was submitted. It is opened again, unless the request has changed and must be read first.
+        values: the HTTP ``status``, and template variables: ``trouble`` is an error text, and ``field`` the id of the
+            input at fault.
     """
     question = await question_of(
         state,
         request,
         entries=entries,
         problems=problems,
-        reason=sent["reason"],
+        reason=fields["reason"],
         sheet=sheet,
-        is_sheet_open=sheet == "delegate" or sent["seen"] == request.seen,
+        is_sheet_open=sheet == "delegate" or fields["seen"] == request.seen,
     )
     if state.principal.request is not None:
-        code = sent[answer_links.FIELD] or http.query_params[answer_links.FIELD]
+        code = fields[answer_links.FIELD] or http.query_params[answer_links.FIELD]
         return await request_by_link.show(http, state.principal, question, code, **values)
-    if sent["from"] in ("mine", "all"):
-        return await inbox.show(http, state, sent["from"], question, **values)
-    unable = dict(question.obstacles.unable)
-    unreached = [name for name in await state.services.addresses.unreached(request) if name not in unable]
-    page = {"trouble": "", "field": "", "came_from": sent["from"] or "request", "unreached": unreached, **values}
-    return await render(http, "request.html", question=question, **page)
+    if fields["from"] in ("mine", "all"):
+        return await inbox.show(http, state, fields["from"], question, **values)
+    unable_approvers = dict(question.obstacles.unable)
+    # The page warns of approvers who get no notification, except those that it already lists as unable to answer.
+    unreached = [name for name in await state.services.addresses.unreached(request) if name not in unable_approvers]
+    variables = {"trouble": "", "field": "", "came_from": fields["from"] or "request", "unreached": unreached, **values}
+    return await render(http, "request.html", question=question, **variables)

@@ -1,4 +1,9 @@
-"""The page of a request for people who follow an answer link and are not signed in."""
+"""Renders a request for a person who follows an answer link and is not signed in.
+
+An *answer link* comes in a notification. Its secret code lets one user answer one request, and grants nothing else (see
+`server/auth/answer_links.py`). There is no session, so the page's form and its links to files must carry the code. The
+routes are in `request.py`.
+"""
 
 from __future__ import annotations
 
@@ -16,6 +21,7 @@ from osprotocol.server.console.requests.answering import Question, payload_of
 from osprotocol.server.http.prefix import url
 
 _AGAIN = "again"
+"""The query parameter that marks the page's own reload, so that it reloads only once."""
 
 
 def address_of(request_id: str, code: str) -> str:
@@ -28,10 +34,11 @@ async def show(http: Request, principal: Principal, question: Question, code: st
 
     Args:
         http: the HTTP request.
-        principal: the owner of the link.
-        question: the request to show.
-        code: of the link.
-        values: template variables, and the status of the response.
+        principal: the user for whom the link was made.
+        question: the request, prepared for display.
+        code: the secret code of the link.
+        values: the HTTP ``status``, and template variables: ``trouble`` is an error text, and ``field`` the id of the
+            input at fault.
     """
     headers = {}
     if http.headers.get("sec-fetch-site") == "cross-site" and _AGAIN not in http.query_params:
@@ -39,14 +46,15 @@ async def show(http: Request, principal: Principal, question: Question, code: st
         # is signed in answers as themselves.
         headers["Refresh"] = f"0; url={url(address_of(question.request.id, code))}&{_AGAIN}=1"
     request_path = f"/requests/{quote(question.request.id, safe='')}"
-    page = {"trouble": "", "field": "", **values}
+    variables = {"trouble": "", "field": "", **values}
     return await render(
         http,
         "request_by_link.html",
         headers=headers,
+        # The payload is rendered again, so that the links to its files carry the code.
         question=replace(question, payload=payload_of(question.request, principal, code)),
         name=principal.name,
         link_code=code,
         sign_in=f"/sign-in?{urlencode({'next': request_path})}",
-        **page,
+        **variables,
     )
