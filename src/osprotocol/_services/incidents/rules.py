@@ -221,9 +221,18 @@ def _blocked(survey: Survey) -> Iterator[Incident]:
         if worker.problem is not None:
             problem, remedy = split_worker_problem(worker.problem)
             yield Incident(
-                "worker", worker.id, 1, worker.blocked_since, "critical", f"Worker {worker.name} is blocked", remedy.lower(),
-                "workers", f"{worker.id} {problem}", (*worker.workflows, *worker.child_workflows), fails_doctor=True,
-            )  # fmt: skip
+                "worker",
+                worker.id,
+                1,
+                worker.blocked_since,
+                "critical",
+                f"Worker {worker.name} is blocked",
+                remedy.lower(),
+                "workers",
+                f"{worker.id} {problem}",
+                (*worker.workflows, *worker.child_workflows),
+                fails_doctor=True,
+            )
     # A cycle may involve several limits. The first name in alphabetical order serves as its subject.
     for limit, cycles in _grouped(survey.deadlocks, lambda cycle: min(holder.limit for holder in cycle)).items():
         detail = explain_cycle(cycles[0])
@@ -270,12 +279,17 @@ def _hung(survey: Survey) -> Iterator[Incident]:
         remedy = f"{_way_out_of(oldest)} ({_prices.CONTINUE}); then set a timeout, or report progress"
         without_timeout = [silence for silence in silences if not silence.has_timeout]
         yield Incident(
-            "hung", workflow, len(silences), since,
+            "hung",
+            workflow,
+            len(silences),
+            since,
             _warning_if(any(has_lasted(silence, _HANG_WITHOUT_HISTORY, LASTING) for silence in without_timeout)),
             f"{count(len(silences), 'run')} of {workflow} may be hung, with no progress for {duration(survey.at - since)}",
             remedy if without_timeout else "wait for its timeout",
-            f"runs/{oldest.run_id}", f"see run {oldest.run_id}; {step} {usual}", (workflow,),
-        )  # fmt: skip
+            f"runs/{oldest.run_id}",
+            f"see run {oldest.run_id}; {step} {usual}",
+            (workflow,),
+        )
 
 
 # ------------------------------------------------------------------------------- runs
@@ -367,10 +381,18 @@ def _of_schedules(survey: Survey) -> Iterator[Incident]:
                 state = "keeps skipping its runs"
                 detail = f"it {schedule.warning}"
             yield Incident(
-                "schedule", schedule.name, max(1, schedule.skipped_in_a_row), schedule.overdue_since, "warning",
-                f"Schedule {schedule.name} {state}", f"see 'osp schedule show {schedule.name}'", f"schedules/{quote(schedule.name)}",
-                detail, (schedule.workflow,), fails_doctor=not schedule.is_blocked,
-            )  # fmt: skip
+                "schedule",
+                schedule.name,
+                max(1, schedule.skipped_in_a_row),
+                schedule.overdue_since,
+                "warning",
+                f"Schedule {schedule.name} {state}",
+                f"see 'osp schedule show {schedule.name}'",
+                f"schedules/{quote(schedule.name)}",
+                detail,
+                (schedule.workflow,),
+                fails_doctor=not schedule.is_blocked,
+            )
 
 
 def _counted(survey: Survey) -> Iterator[Incident]:
@@ -394,10 +416,17 @@ def _counted(survey: Survey) -> Iterator[Incident]:
             remedy = "see the workers' logs; a longer keep= lets you retry such runs"
         path = _path_of(tally, is_stored=(tally.kind, tally.subject) in stored_counts)
         yield Incident(
-            tally.kind, tally.subject, tally.times, to_datetime(tally.first_at), _warning_if(warning_count and tally.times >= warning_count),
-            summary.format(name=tally.subject, **counted_nouns), remedy, path, "; ".join(filter(None, (reason, deleted_note))),
+            tally.kind,
+            tally.subject,
+            tally.times,
+            to_datetime(tally.first_at),
+            _warning_if(warning_count and tally.times >= warning_count),
+            summary.format(name=tally.subject, **counted_nouns),
+            remedy,
+            path,
+            "; ".join(filter(None, (reason, deleted_note))),
             deleted=deleted,
-        )  # fmt: skip
+        )
 
 
 def _path_of(tally: Tally, *, is_stored: bool) -> str:
@@ -421,11 +450,17 @@ def _unanswerable(survey: Survey) -> Iterator[Incident]:
         shortages.sort(key=lambda shortage: (shortage.problem.kind != "quorum", shortage.since))
         requests, is_certain = sum(shortage.requests for shortage in shortages), shortages[0].problem.kind == "quorum"
         yield Incident(
-            "unanswerable", workflow, requests, to_datetime(shortages[0].since), _warning_if(is_certain),
+            "unanswerable",
+            workflow,
+            requests,
+            to_datetime(shortages[0].since),
+            _warning_if(is_certain),
             f"Too few users can answer {count(requests, 'request')} of {workflow}",
-            "add approvers, or use 'osp reassign OLD NEW'", f"requests/{shortages[0].request_id}",
-            "; ".join(f"{shortage.request_id}: {shortage.problem.text}" for shortage in shortages[:_NAMED]), fails_doctor=is_certain,
-        )  # fmt: skip
+            "add approvers, or use 'osp reassign OLD NEW'",
+            f"requests/{shortages[0].request_id}",
+            "; ".join(f"{shortage.request_id}: {shortage.problem.text}" for shortage in shortages[:_NAMED]),
+            fails_doctor=is_certain,
+        )
 
 
 # ------------------------------------------------------------------------- deliveries
@@ -458,9 +493,17 @@ def _of_webhooks(survey: Survey) -> Iterator[Incident]:
             f", and messages have waited for {duration(survey.at - webhook.oldest_at)}" if webhook.oldest_at else ""
         )
         yield Incident(
-            "webhook", webhook.name, webhook.waiting or len(abandoned), webhook.oldest_at, _warning_if(fails_doctor and webhook.oldest_at),
-            f"Webhook {webhook.name} {state}{waiting}", remedy, "settings/webhooks", detail, fails_doctor=fails_doctor,
-        )  # fmt: skip
+            "webhook",
+            webhook.name,
+            webhook.waiting or len(abandoned),
+            webhook.oldest_at,
+            _warning_if(fails_doctor and webhook.oldest_at),
+            f"Webhook {webhook.name} {state}{waiting}",
+            remedy,
+            "settings/webhooks",
+            detail,
+            fails_doctor=fails_doctor,
+        )
 
 
 def _of_notifications(survey: Survey) -> Iterator[Incident]:
@@ -468,12 +511,17 @@ def _of_notifications(survey: Survey) -> Iterator[Incident]:
     for channel, addresses in _grouped(survey.undelivered, lambda address: address.channel).items():
         failing = [address for address in addresses if address.problem is not None]
         yield Incident(
-            "notification", channel, len(addresses), to_datetime(min(address.since for address in addresses)), "warning",
+            "notification",
+            channel,
+            len(addresses),
+            to_datetime(min(address.since for address in addresses)),
+            "warning",
             f"Notifications by {channel} do not reach {count(len(addresses), 'address', 'addresses')}",
             f"'osp reach {failing[0].owner} --test' tries again" if failing else "start 'osp serve' with this channel",
-            "settings", "; ".join(f"{address.owner} by {channel}: {address.problem}" for address in failing[:_NAMED]),
+            "settings",
+            "; ".join(f"{address.owner} by {channel}: {address.problem}" for address in failing[:_NAMED]),
             fails_doctor=bool(failing) and channel != PUSH,
-        )  # fmt: skip
+        )
 
 
 # --------------------------------------------------------------------------- database

@@ -191,7 +191,7 @@ def read_survey(
             *((query, ()) for query in _SMALL_TABLES),
         ]
     )
-    peers = [worker for worker in map(Peer._make, rows("living_workers")) if is_alive(worker.key)]
+    peers = [peer for peer in map(Peer._make, rows("living_workers")) if is_alive(peer.key)]
     workers = [worker for row in rows(*workers_query) if (worker := worker_info(row, now, is_alive)).status == "alive"]
     # Each worker publishes its jammed runs in the column `accepts` of its row.
     jam_reason_by_run_id = {
