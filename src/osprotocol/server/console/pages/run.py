@@ -1,4 +1,10 @@
-"""The page of one run, and the buttons that steer it."""
+"""The page of one run, the download of its log, and the route behind its control buttons.
+
+This module collects what the top of the page shows, and `run_tabs.py` adds the content of the selected tab. Both use
+the run's `Timeline`, which is built from its events and has one *bar* for each operation or request. The *offer*
+(`offers.py`) says which buttons to show. Events are numbered from 1, and reads take the number *after* which to begin,
+so event ``n`` is read with ``n - 1``.
+"""
 
 from __future__ import annotations
 
@@ -37,14 +43,14 @@ router = page_router()
 Reader = Annotated[Principal, allow(Permission.READ)]
 Action = Literal["pause", "resume", "cancel", "retry", "retry-now", "fork"]
 _COUNTED_CHILDREN = LONG_EVENTS
-"""As many as a timeline shows without being asked for more."""
+"""The most unfinished child runs that are counted: as many as a timeline shows without being asked for more."""
 _LISTED_CHECKPOINTS = 3
-"""How many the head of the page shows. The details of a step have its own."""
+"""The most checkpoints that the top of the page shows. The details of a step always show that step's checkpoint."""
 
 
 @router.get("/runs/{run_id}")
 async def run_page(run_id: str, request: Request, state: RequestState, principal: Reader) -> HTMLResponse:
-    """The run's page."""
+    """Show a run, with the tab that ``?tab=`` selects."""
     return await _page(request, state, await state.engine.get(run_id))
 
 
@@ -56,12 +62,21 @@ async def _page(
     problem: OSProtocolError | None = None,
     values: dict[str, str] | None = None,
 ) -> HTMLResponse:
-    run, open_requests, moment = update.read(), update.requests(), now(request)
+    """Render a run's page.
+
+    Args:
+        request: the HTTP request.
+        state: the server, scoped to the user.
+        update: the run and its open requests, as the engine returned them.
+        problem: why a control action was rejected, if the page is the response to one.
+        values: the submitted fields of that action, with which its form is shown again.
+    """
+    run, open_requests, current_time = update.read(), update.requests(), now(request)
     timeline = await _timeline(request, state, run)
-    history, link = history_for(state.principal), linker(request)
+    history_filters, link = history_for(state.principal), linker(request)
     tab = request.query_params.get("tab", "")
-    tab = tab if tab in TABS or tab in history else "timeline"
-    mine = await answerable(state, open_requests)
+    tab = tab if tab in TABS or tab in history_filters else "timeline"
+    answerable_requests = await answerable(state, open_requests)
     offer = await offer_for_page(state, run, update)
     child_counts, has_uncounted_children = await _count_children(state, run, timeline)
     return await render(
@@ -71,31 +86,34 @@ async def _page(
         run=run,
         tab=tab,
         tabs=TABS,
-        history=history,
-        # Also where a form comes back, which has another address.
+        history=history_filters,
+        # `link` returns only a query string. Add the run's path, because a rejected action renders this page at the
+        # form's URL. Drop "was", the id of the request that was just answered, so that its receipt is shown only once.
         link=lambda **changes: url(f"/runs/{quote(run.id, safe='')}{link(**{'was': None} | changes)}"),
-        headline=headline(run, open_requests, timeline, moment),
+        headline=headline(run, open_requests, timeline, current_time),
         failure=await _failure(state, run, timeline),
         alike=await _alike(state, run),
         child_counts=child_counts,
         has_uncounted_children=has_uncounted_children,
+        # The state that the workflow has published for clients to read.
         published=decode(await state.engine.state(run.id)),
         checkpoints=await state.scoped.checkpoints(run.id, _LISTED_CHECKPOINTS)
         if timeline.may_have_checkpoints
         else [],
         saves_checkpoints=timeline.saves_checkpoints,
-        clocks=clocks(timeline, moment),
+        clocks=clocks(timeline, current_time),
         skipped=timeline.skipped,
         chapter=timeline.chapter,
         chapter_began=timeline.created_at,
+        # The page of the history tab on which the current chapter begins.
         chapter_page=(run.chapter_event - 1) // EVENTS_PER_PAGE + 1,
         is_paused=is_paused(run),
         offer=offer,
         saga_note=await _saga_note(state, run, offer),
         may_steer=state.principal.may(Permission.STEER),
         can_start=state.principal.may(Permission.START) and run.workflow in state.engine._catalog().names,
-        answerable=mine,
-        question=await question_of(state, mine[0], run=run) if mine else None,
+        answerable=answerable_requests,
+        question=await question_of(state, answerable_requests[0], run=run) if answerable_requests else None,
         open_requests=open_requests,
         successor=await _successor(state, run),
         answered=await answered_last(state, request.query_params.get("was")),
@@ -113,19 +131,24 @@ async def _saga_note(state: ScopedState, run: RunSnapshot, offer: Offer) -> str:
     return before_retry(await previews_of(state).repeated_sagas(run.id)) if can_be_retried else ""
 
 
-async def _notice(state: ScopedState, run: RunSnapshot, done: str) -> str | None:
-    """Return what the page says about the action that led to it."""
-    if done == "retried" and run.origin is not None and run.origin.kind == "retry":
+async def _notice(state: ScopedState, run: RunSnapshot, notice_key: str) -> str | None:
+    """Return the notice about the action that redirected here, which ``?done=`` names; None if there is none."""
+    if notice_key == "retried" and run.origin is not None and run.origin.kind == "retry":
         return after_retry(await previews_of(state).repeated_sagas(run.origin.run_id, run.id))
-    return notice_of(done, run)
+    return notice_of(notice_key, run)
 
 
 async def _timeline(request: Request, state: ScopedState, run: RunSnapshot) -> Timeline:
-    """Return the end of a long run if that has what the address asks for, and else the whole chapter."""
+    """Return the timeline to show: that of the run's current chapter, or only its end if the chapter is long.
+
+    A long chapter is still read in full if the URL asks for that (``whole``), filters the bars (``only``), or selects a
+    ``step`` that is not in the end.
+    """
     query = request.query_params
     recent = None if query.get("whole") or query.get("only") else await recent_timeline(state.engine, run)
     if recent is not None and ("step" not in query or recent.find(query["step"])):
         return recent
+    # Whole timelines are cached (`timelines/cache.py`). `fully` and `workflows` say what is hidden from this user.
     timeline: Timeline = await request.app.state.timelines.read(
         state.engine,
         run.id,
@@ -139,6 +162,7 @@ async def _timeline(request: Request, state: ScopedState, run: RunSnapshot) -> T
 
 async def _count_children(state: ScopedState, run: RunSnapshot, timeline: Timeline) -> tuple[dict[str, int], bool]:
     """Return the number of unfinished child runs by activity, and whether there are too many to count all."""
+    # A child's bar has no outcome until the child ends. If the timeline has skipped events, such a bar may be missing.
     may_have_children = timeline.skipped or any(bar.kind == "child" and not bar.outcome for bar in timeline.bars)
     if run.status.is_final or not may_have_children:
         return {}, False
@@ -156,12 +180,15 @@ async def _alike(state: ScopedState, run: RunSnapshot) -> int:
     """How many other runs failed for the same reason in the last 24 hours and have not been retried."""
     if run.failure is None:
         return 0
-    found = await state.engine.failures(Filter(workflow=run.workflow, failure=run.failure), 1)
-    is_recent = run.ended_at is not None and run.ended_at >= found.start
-    return found.runs - (is_recent and run.successor is None and run.parent_id is None)
+    # The 1 is the number of histogram columns. Only the total is used.
+    failures = await state.engine.failures(Filter(workflow=run.workflow, failure=run.failure), 1)
+    is_recent = run.ended_at is not None and run.ended_at >= failures.start
+    # Subtract this run if the total includes it: it ended in the period, was not retried, and is not a child run.
+    return failures.runs - (is_recent and run.successor is None and run.parent_id is None)
 
 
 async def _successor(state: ScopedState, run: RunSnapshot) -> RunSnapshot | None:
+    """Return the run that continues this one, such as its retry; None if there is none or it cannot be read."""
     try:
         return None if run.successor is None else (await state.engine.get(run.successor)).read()
     except OSProtocolError:
@@ -170,7 +197,8 @@ async def _successor(state: ScopedState, run: RunSnapshot) -> RunSnapshot | None
 
 @router.get("/runs/{run_id}/log.txt")
 async def log_file(run_id: str, state: RequestState, principal: Reader) -> Response:
-    """All lines of the run's log, as text."""
+    """Download the run's whole log as a text file."""
+    # Resolve the id first, so that an unknown run gets an error page before the download begins.
     run_id = (await state.engine.get(run_id)).run_id
 
     async def text() -> AsyncIterator[bytes]:
@@ -192,34 +220,40 @@ async def steer(
     state: RequestState,
     principal: Annotated[Principal, allow(Permission.STEER)],
 ) -> Response:
-    """Pause, resume, cancel, retry or fork, as a button of the run's page asks."""
+    """Apply the action of a button on the run's page, and redirect to the run, or to the new run of a retry or fork.
+
+    If the action is rejected, show the page again with the reason.
+    """
     execution = await state.client.get(run_id)
     form = await request.form(max_files=0)
-    values = Given({key: value for key, value in form.items() if isinstance(value, str) and key != "csrf"})
-    reason, there = values["reason"].strip() or None, execution.id
+    # `Given` is a dict that returns "" for a missing key.
+    fields = Given({key: value for key, value in form.items() if isinstance(value, str) and key != "csrf"})
+    reason, target_run_id = fields["reason"].strip() or None, execution.id
     try:
         with acting_as(principal):
             match action:
                 case "pause":
                     await execution.pause(reason, by=principal.name)
-                    done = "paused"
+                    notice_key = "paused"
                 case "resume":
                     await execution.resume(by=principal.name)
-                    done = "resumed"
+                    notice_key = "resumed"
                 case "cancel":
-                    done = await execution.cancel(
-                        reason, by=principal.name, graceful=False if values["force"] else None
+                    # This returns "cancelled" or "cancelling", and both are keys of notices.
+                    notice_key = await execution.cancel(
+                        reason, by=principal.name, graceful=False if fields["force"] else None
                     )
                 case "retry":
-                    there, done = (await execution.retry(again=bool(values["again"]))).id, "retried"
+                    # The form sets "again" once the user has confirmed retrying a run that was already retried.
+                    target_run_id, notice_key = (await execution.retry(again=bool(fields["again"]))).id, "retried"
                 case "retry-now":
                     await execution.retry_now(by=principal.name)
-                    done = "woken"
+                    notice_key = "woken"
                 case "fork":
-                    there, done = (await execution.fork(values["after_step"] or None)).id, "forked"
+                    target_run_id, notice_key = (await execution.fork(fields["after_step"] or None)).id, "forked"
                 case _:
                     assert_never(action)
     except OSProtocolError as error:
-        again = await state.engine.get(execution.id)
-        return await _page(request, state, again, problem=error, values={**values, "action": action})
-    return see(f"/runs/{quote(there)}?done={done}")
+        update = await state.engine.get(execution.id)
+        return await _page(request, state, update, problem=error, values={**fields, "action": action})
+    return see(f"/runs/{quote(target_run_id)}?done={notice_key}")

@@ -1,4 +1,8 @@
-"""Pages of a run's log: the newest lines, optionally filtered by level, text or step."""
+"""Reads a run's log for the console: filtered and split into pages for the log tab, or whole for the download.
+
+The engine can only return a range of lines, so filtering and paging happen here, in memory. `run_tabs.py` and `run.py`
+are the callers.
+"""
 
 from __future__ import annotations
 
@@ -15,17 +19,19 @@ from osprotocol.server.console.rendering import as_text
 
 LINES_PER_PAGE = 500
 LEVELS = ("debug", "info", "warning", "error", "critical")
+"""The log levels, from the least to the most severe. A line with any other level passes every level filter."""
 
 
 class LogPage(NamedTuple):
     """One page of a log.
 
     Attributes:
-        lines: oldest first.
-        page, pages: counted from 1; page 1 has the newest lines.
-        found: the number of lines that match the filter.
-        level, text, key: the filter.
-        failure: the number of the line that says why the run failed; 0 if none does.
+        lines: the lines of the page, oldest first.
+        page: the number of the page; page 1 has the newest lines.
+        pages: the number of pages.
+        found: the number of lines on all pages; left at 0 for an unfiltered log that fits on one page.
+        level, text, key: the filter, as in `log_page`.
+        failure: the number of the line on this page that says why the run failed; 0 if none does.
     """
 
     lines: Sequence[LogLine]
@@ -41,43 +47,53 @@ class LogPage(NamedTuple):
 async def log_page(
     engine: Engine, run: RunSnapshot, *, level: str = "", text: str = "", key: str = "", page: int = 1
 ) -> LogPage:
-    """Return a page of a run's log.
+    """Return one page of a run's log.
 
     Args:
-        engine: holds the log.
-        run: its current snapshot.
-        level: the minimum level; "" for all.
-        text: a substring of the message, the step or the fields; case is ignored.
-        key: of the step that wrote the lines; "" for all.
-        page: counted from 1; page 1 has the newest lines.
+        engine: the engine to read from.
+        run: the run's current snapshot.
+        level: the minimum level; "" or an unknown level keeps all lines.
+        text: a substring of the message, the step's name or the fields; case is ignored.
+        key: the position of the step whose lines to keep; "" keeps all lines.
+        page: the page to return, clamped to those that exist; page 1 has the newest lines.
     """
     levels = LEVELS[LEVELS.index(level) :] if level in LEVELS else ()
     if not (levels or text or key) and page <= 1:
+        # A shortcut for short logs. A negative limit reads the newest lines, and one extra line shows whether there is
+        # a second page.
         newest = await engine.logs(run.id, 0, -(LINES_PER_PAGE + 1))
         if len(newest) <= LINES_PER_PAGE:
             return LogPage(newest, failure=_failure_line(newest, run))
     all_lines = [line async for batch in whole_log(engine, run.id) for line in batch]
-    lines = [
+    matching_lines = [
         line
         for line in all_lines
         if (not levels or line.level in levels or line.level not in LEVELS)
         and (not key or line.key == key)
         and text.casefold() in f"{line.message} {line.step or ''} {_fields(line)}".casefold()
     ]
-    pages = max(1, -(-len(lines) // LINES_PER_PAGE))
+    # The double negation rounds the division up.
+    pages = max(1, -(-len(matching_lines) // LINES_PER_PAGE))
     page = min(max(page, 1), pages)
-    end = len(lines) - (page - 1) * LINES_PER_PAGE
-    shown = lines[max(0, end - LINES_PER_PAGE) : end]
-    return LogPage(shown, page, pages, len(lines), level if levels else "", text, key, _failure_line(shown, run))
+    end = len(matching_lines) - (page - 1) * LINES_PER_PAGE
+    page_lines = matching_lines[max(0, end - LINES_PER_PAGE) : end]
+    return LogPage(
+        page_lines, page, pages, len(matching_lines), level if levels else "", text, key, _failure_line(page_lines, run)
+    )
 
 
 def _failure_line(lines: Sequence[LogLine], run: RunSnapshot) -> int:
-    """Return the line number of the last failure of the step that ended the run, else of the last error, else 0."""
+    """Return the number of the line among `lines` that best explains a failed run; 0 if there is none.
+
+    That is the last traceback of the step that failed the run, or else the last line with the level ``error``.
+    """
     if run.status is not RunStatus.FAILED or run.error is None:
         return 0
     position = run.error.details.get("position")
-    of_step = [line.number for line in lines if position and line.key == position and "traceback" in line.fields]
-    return max(of_step or [line.number for line in lines if line.level == "error"], default=0)
+    step_traceback_numbers = [
+        line.number for line in lines if position and line.key == position and "traceback" in line.fields
+    ]
+    return max(step_traceback_numbers or [line.number for line in lines if line.level == "error"], default=0)
 
 
 async def whole_log(engine: Engine, run_id: str) -> AsyncIterator[list[LogLine]]:
@@ -89,6 +105,7 @@ async def whole_log(engine: Engine, run_id: str) -> AsyncIterator[list[LogLine]]
 
 
 def _fields(line: LogLine) -> str:
+    """Format a line's structured fields as ``name=value`` pairs."""
     return " ".join(f"{name}={as_text(value)}" for name, value in line.fields.items())
 
 
@@ -97,4 +114,5 @@ def log_text(line: LogLine) -> str:
     step = f" [{line.step}]" if line.step else ""
     fields = f" {_fields(line)}" if line.fields else ""
     plain = f"{to_iso(from_datetime(line.at))} {line.level}{step} {line.message}{fields}"
+    # Backslashes are doubled first, so that they cannot be mistaken for the escapes that are added here.
     return escape_invisible(plain.replace("\\", "\\\\"))

@@ -1,4 +1,9 @@
-"""The content of the tabs on a run's page: timeline, log, input and output, history."""
+"""Reads the content of the tabs on a run's page: timeline, log, input and output, and history.
+
+`run.py` calls `tab_variables` for the selected tab only, and passes the result to the template. A timeline has one
+*bar* for each operation or request of the run. Events are numbered from 1, and `read_events` takes the number *after*
+which to begin and a limit: ``(n - 1, 1)`` reads event ``n``, and ``(0, -1)`` reads the last event.
+"""
 
 from __future__ import annotations
 
@@ -29,8 +34,9 @@ from osprotocol.server.routes.people import read_audit
 from osprotocol.server.state import ScopedState
 
 TABS = {"timeline": "Timeline", "logs": "Log", "values": "Input and output", "events": "History"}
+"""The label of each tab, by its value of ``?tab=``."""
 HISTORY = {"events": "All events", "requests": "Requests", "audit": "Actions of people"}
-"""The filters of the history tab. Each has its own URL."""
+"""The labels of the filters within the history tab. Each filter has its own value of ``?tab=``."""
 EVENTS_PER_PAGE = 100
 _MAX_AUDIT_ENTRIES = 200
 
@@ -43,24 +49,30 @@ def history_for(principal: Principal) -> dict[str, str]:
 async def tab_variables(
     tab: str, request: Request, state: ScopedState, run: RunSnapshot, timeline: Timeline
 ) -> dict[str, Any]:
-    """Return the template variables of a tab."""
+    """Return the template variables for a key of `TABS` or `HISTORY`.
+
+    The caller must check with `history_for` that the user may see the tab.
+    """
     match tab:
         case "logs":
             return {"logs": await _log(request, state, run)}
         case "values":
             return await _values(state, run)
         case "requests":
+            # `open=None` lists both open and closed requests.
             request_filter, cursor = RequestFilter(open=None, run_id=run.id), request.query_params.get("cursor")
             return {"asked": await state.engine.requests(request_filter, limits.PAGE_SIZE_DEFAULT, cursor)}
         case "events":
             return await _events(request, state, run)
         case "audit":
+            # `read_audit` also returns where the next page begins, which this tab does not offer.
             return {"entries": (await read_audit(state, run=run.id, limit=_MAX_AUDIT_ENTRIES))[0]}
         case _:
             return await _timeline(request, state, run, timeline)
 
 
 async def _log(request: Request, state: ScopedState, run: RunSnapshot) -> LogPage:
+    """Return the log lines that the URL asks for. ``q`` is the search text, and ``of`` the position of a step."""
     query, after = request.query_params, number_in(request, "after")
     if after is not None:  # the page's script is following the log: only new lines
         return LogPage(await state.engine.logs(run.id, after, LINES_PER_PAGE))
@@ -75,36 +87,49 @@ async def _log(request: Request, state: ScopedState, run: RunSnapshot) -> LogPag
 
 
 async def _values(state: ScopedState, run: RunSnapshot) -> dict[str, Any]:
-    first, last = await state.engine.read_events(run.id, run.chapter_event - 1, 1), list[Event]()
+    """Return the variables of the tab "Input and output": the run's input, result and child runs.
+
+    The input is in the first event of the current chapter, and the result in the last event. ``large_input`` and
+    ``large_result`` are set if the event has only a preview of a large value.
+    """
+    first_events, last_events = await state.engine.read_events(run.id, run.chapter_event - 1, 1), list[Event]()
     if run.status is RunStatus.COMPLETED:
-        last = await state.engine.read_events(run.id, 0, -1)
+        last_events = await state.engine.read_events(run.id, 0, -1)
     children = await state.engine.list_runs(Filter(parent_id=run.id), limits.PAGE_SIZE_DEFAULT, None)
     return {
-        "input": data_of(first).get("input"),
-        "large_input": first[-1].large if first else None,
-        "result": data_of(last).get("result"),
-        "large_result": last[-1].large if last else None,
+        "input": data_of(first_events).get("input"),
+        "large_input": first_events[-1].large if first_events else None,
+        "result": data_of(last_events).get("result"),
+        "large_result": last_events[-1].large if last_events else None,
         "children": children.items,
         "more_children": children.next_cursor,
     }
 
 
 async def _events(request: Request, state: ScopedState, run: RunSnapshot) -> dict[str, Any]:
+    # `run.event` is the number of the newest event. The double negation rounds the division up.
     pages = max(1, -(-run.event // EVENTS_PER_PAGE))
     page = min(max(number_in(request, "page") or pages, 1), pages)
-    before = (page - 1) * EVENTS_PER_PAGE
-    found = await state.engine.read_events(run.id, before, EVENTS_PER_PAGE)
+    events_before_page = (page - 1) * EVENTS_PER_PAGE
+    fetched = await state.engine.read_events(run.id, events_before_page, EVENTS_PER_PAGE)
     # If events of earlier chapters were deleted, the read returns events that belong on a later page.
-    events = [event for event in found if event.number <= before + EVENTS_PER_PAGE]
+    events = [event for event in fetched if event.number <= events_before_page + EVENTS_PER_PAGE]
     return {"events": events, "page": page, "pages": pages}
 
 
 async def _timeline(request: Request, state: ScopedState, run: RunSnapshot, timeline: Timeline) -> dict[str, Any]:
+    """Return the variables of the timeline tab: the waterfall chart and the details of the selected bar.
+
+    ``?step=`` selects a bar; the default is the operation that failed the run. ``only``, ``group`` and ``rows`` are
+    explained in `ViewOptions`. ``scale`` says whether long idle intervals are drawn to scale (``real``) or compressed
+    (``cut``); without it, `waterfall` decides.
+    """
     query = request.query_params
+    # An outline is a short summary of a run. The bars of child runs show the child's current state from it.
     outline_by_id = await state.scoped.outlines([bar.run_id for bar in timeline.bars if bar.run_id])
     timeline = timeline.with_runs(outline_by_id)
-    chosen, cause = timeline.find(query["step"]) if "step" in query else None, cause_of(run, timeline)
-    selected = chosen or cause
+    requested_bar, cause = timeline.find(query["step"]) if "step" in query else None, cause_of(run, timeline)
+    selected = requested_bar or cause
     view = ViewOptions(
         only=query["only"] if query.get("only") in ("failed", "all") else "",
         group=query.get("group", ""),
@@ -118,7 +143,7 @@ async def _timeline(request: Request, state: ScopedState, run: RunSnapshot, time
         "only": view.only,
         "shows_unfinished_runs": not all(outline.has_ended for outline in outline_by_id.values()),
         "selected": selected,
-        "is_chosen": chosen is not None,
+        "is_chosen": requested_bar is not None,
         "checkpoint": await _checkpoint_of(state, run, timeline, selected),
         "detail": None if selected is None else await _detail(state, run, selected, is_cause=selected is cause),
         "fork_point": await _fork_point(state, run, selected),
@@ -131,39 +156,42 @@ async def _checkpoint_of(
     """Return the checkpoint from which the step of a bar would continue."""
     if bar is None or bar.kind != "step" or bar.outcome == "completed" or not timeline.may_have_checkpoints:
         return None
-    found = await state.scoped.checkpoints(run.id, 1, bar.key)
-    return next((checkpoint for checkpoint in found if checkpoint.step == bar.name), None)
+    # Read at most one checkpoint, that of the step's position.
+    checkpoints = await state.scoped.checkpoints(run.id, 1, bar.key)
+    return next((checkpoint for checkpoint in checkpoints if checkpoint.step == bar.name), None)
 
 
 async def _detail(state: ScopedState, run: RunSnapshot, bar: Bar, *, is_cause: bool) -> dict[str, Any]:
-    """Return the details of one bar: its result or error, its request, and the available actions.
+    """Return the details of one bar for `_run_detail.html`: its request, its error or its result.
 
-    The error that ended the run is shown further up the page, with the button that retries the step.
+    `is_cause` says that the bar is the operation that failed the run. The top of the page already shows that error with
+    a retry button, so ``can_retry`` is set only for other bars that a retry would execute again.
     """
     engine = state.engine
     events = await engine.read_events(run.id, bar.event - 1, 1) if bar.event else []
-    data = data_of(events)
+    event_data = data_of(events)
     detail: dict[str, Any] = {"error": None, "request": None}
     if bar.is_request:
         with suppress(OSProtocolError):  # the request may belong to the run that this one was made from
             detail["request"] = await engine.find_request(bar.key)
     elif bar.outcome == "failed" or (bar.kind == "child" and bar.outcome not in ("", "completed")):
-        error = data.get("error") if bar.kind == "child" else data
+        # The event of a child run has the error in a field. The event of a failed step is the error itself.
+        error = event_data.get("error") if bar.kind == "child" else event_data
         detail["error"] = error or {"type": "", "message": bar.outcome}
-        detail["failed_items"] = items_in(data.get("details"))
-    elif bar.outcome == "completed" and "result" in data:
-        detail["result"], detail["large"] = data["result"], events[-1].large
+        detail["failed_items"] = items_in(event_data.get("details"))
+    elif bar.outcome == "completed" and "result" in event_data:
+        detail["result"], detail["large"] = event_data["result"], events[-1].large
     detail["is_cause"] = is_cause
     detail["can_retry"] = not is_cause and bar.outcome in ("failed", "cancelled") and ended_by(run, bar.position)
     return detail
 
 
 class ForkPoint(NamedTuple):
-    """Whether a new run can start after an operation.
+    """Whether a run can be forked after an operation, that is, copied into a new run that continues from there.
 
     Attributes:
-        after_step: the name or key that the engine accepts for it; "" if there is none.
-        obstacle: why there is none, if the operation has finished.
+        after_step: the name or position by which the engine accepts the operation; "" if no fork is offered.
+        obstacle: why the engine would reject the fork; "" if it would not, or was not asked.
     """
 
     after_step: str = ""
@@ -171,18 +199,23 @@ class ForkPoint(NamedTuple):
 
 
 async def _fork_point(state: ScopedState, run: RunSnapshot, bar: Bar | None) -> ForkPoint:
-    """Ask the engine about a fork after a bar. People read the result in the audit log, so a name is preferred."""
+    """Ask the engine whether the run could be forked after a bar, and return how the form should name that operation.
+
+    The step's name is preferred to its position, because people read it in the audit log.
+    """
     if bar is None or bar.position is None or not state.principal.may(Permission.STEER):
         return ForkPoint()
     is_finished = bar.outcome not in ("", "abandoned", "failed", "cancelled") and bar.is_lasting
     if not is_finished or bar.kind == "attention":
         return ForkPoint()
-    # While the run continues, another step of that name may complete before the click.
+    # While the run continues, another step of that name may complete before the button is pressed.
     has_stable_name = run.status.is_final and bar.kind in ("step", "child")
     references = [bar.name, bar.position] if has_stable_name else [bar.position]
     forks = {reference: Fork(state.principal.name, reference) for reference in references}
+    # This is a dry run. `unchecked` has the references whose check would have needed too many reads.
     obstacles, unchecked = (await previews_of(state).verdicts({run.id: forks}, FOR_ONE_RUN))[run.id]
     if bar.position in obstacles:
+        # The page shows the reason beside the operation, so "it" reads better than the position.
         return ForkPoint(obstacle=obstacles[bar.position].replace(repr(bar.position), "it"))
     is_name_accepted = has_stable_name and bar.name not in obstacles and not unchecked
     return ForkPoint(bar.name if is_name_accepted else bar.position)

@@ -1,4 +1,8 @@
-"""Runs: the list with its filters, and a chart of when they ended."""
+"""The list of runs, with its filters and a chart of when the listed runs ended.
+
+The filters are query parameters, which `selection.py` turns into a `Filter`. The form for acting on several runs posts
+to `many.py`.
+"""
 
 from __future__ import annotations
 
@@ -27,18 +31,21 @@ from osprotocol.server.state import RequestState, ScopedState
 router = page_router()
 
 _CHART_PX = 44
+"""The height of the chart."""
 _COLUMNS = {period.length: period.columns for period in PERIODS.values()}
+"""The number of columns in the chart, by the length of its period."""
 _USUAL = PERIODS["7d"].length
-"""What the chart shows of a list without a period."""
+"""The period of the chart if the filter sets none."""
 
 
 @dataclass(frozen=True, slots=True)
 class Picture:
-    """When the runs of a list ended.
+    """The histogram of when the listed runs ended.
 
     Attributes:
-        until: when the chart ends; None for now.
-        runs: how many it shows.
+        chart: the columns, ready to be drawn.
+        until: the end of the chart's period; None for now.
+        runs: the number of runs in the chart.
     """
 
     chart: Chart
@@ -51,17 +58,17 @@ async def runs_page(
     request: Request, state: RequestState, principal: Annotated[Principal, allow(Permission.READ)]
 ) -> HTMLResponse:
     """The list of runs; its filters are in the address."""
-    query, moment = request.query_params, now(request)
-    asked = {name: query[name].strip() for name in FIELDS if query.get(name, "").strip()}
+    query, current_time = request.query_params, now(request)
+    filter_values = {name: query[name].strip() for name in FIELDS if query.get(name, "").strip()}
     problem: OSProtocolError | None = None
     try:
         check_filters(request, (*FIELDS, "cursor"))
-        chosen = selected(query, moment)
-        page = await state.engine.list_runs(chosen, limits.PAGE_SIZE_DEFAULT, query.get("cursor"))
+        run_filter = selected(query, current_time)
+        page = await state.engine.list_runs(run_filter, limits.PAGE_SIZE_DEFAULT, query.get("cursor"))
     except InvalidOptionError as error:
-        problem, chosen = error, selected(QueryParams(), moment)
-        page = await state.engine.list_runs(chosen, limits.PAGE_SIZE_DEFAULT, None)
-    picture = await _picture(request, state, chosen, moment)
+        problem, run_filter = error, selected(QueryParams(), current_time)
+        page = await state.engine.list_runs(run_filter, limits.PAGE_SIZE_DEFAULT, None)
+    histogram = await _picture(request, state, run_filter, current_time)
     statistics = await state.client.statistics()
     return await render(
         request,
@@ -69,17 +76,22 @@ async def runs_page(
         status=200 if problem is None else problem.http_status,
         problem=problem,
         page=page,
-        picture=picture,
-        number=await _number(state, chosen, picture) if page.next_cursor else None,
-        chosen=chosen,
-        asked=Given(asked),
+        picture=histogram,
+        number=await _number(state, run_filter, histogram) if page.next_cursor else None,
+        chosen=run_filter,
+        asked=Given(filter_values),
         query=[(name, value) for name, value in query.multi_items() if value and name in FIELDS],
+        # For the template's links: `without` builds the URL without one filter, and `any_time` clears all filters on
+        # time.
         without=without(query),
         any_time=dict.fromkeys(TIMES),
         statuses=[status.value for status in RunStatus],
-        workflows=sorted(set(state.engine._catalog().names) | {one.workflow for one in statistics.workflows}),
+        workflows=sorted(
+            set(state.engine._catalog().names)
+            | {workflow_statistics.workflow for workflow_statistics in statistics.workflows}
+        ),
         periods={name: period.words for name, period in PERIODS.items()},
-        actions=actions_on(chosen.status),
+        actions=actions_on(run_filter.status),
         offers=await offers_for(state, page.items) if principal.may(Permission.STEER) else {},
         may_steer=principal.may(Permission.STEER),
         may_start=principal.may(Permission.START),
@@ -87,42 +99,52 @@ async def runs_page(
     )
 
 
-async def _number(state: ScopedState, chosen: Filter, picture: Picture | None) -> int | None:
-    """How many runs the list has; None where only looking at each could tell.
+async def _number(state: ScopedState, run_filter: Filter, chart_histogram: Picture | None) -> int | None:
+    """Return the total number of runs that match a filter; None if a histogram cannot provide it.
 
-    What ended is counted, but not what another run continues: that is so for lists of failed and cancelled runs.
+    Counting in general would mean reading every run. The engine's histogram counts the ended runs that no other run
+    continues. That is exactly what a list of failed or cancelled runs shows by default, and such a list has
+    ``continued=False``.
     """
-    if picture is None or chosen.continued is not False:
+    if chart_histogram is None or run_filter.continued is not False:
         return None
-    if chosen.ended_after is not None:
-        return picture.runs
-    if chosen != Filter(status=chosen.status, workflow=chosen.workflow, children=False, continued=False):
+    # The chart covers the same period as the filter.
+    if run_filter.ended_after is not None:
+        return chart_histogram.runs
+    # Otherwise count over all time, in a single column, but only if the filter has nothing besides status and workflow.
+    if run_filter != Filter(status=run_filter.status, workflow=run_filter.workflow, children=False, continued=False):
         return None
-    found = await state.engine.histogram(replace(chosen, ended_after=to_datetime(0)), 1)
-    return found.columns[0].failed + found.columns[0].cancelled
+    all_time_histogram = await state.engine.histogram(replace(run_filter, ended_after=to_datetime(0)), 1)
+    return all_time_histogram.columns[0].failed + all_time_histogram.columns[0].cancelled
 
 
-async def _picture(request: Request, state: ScopedState, chosen: Filter, moment: datetime) -> Picture | None:
-    """When these runs ended. None if none has, for a text, and for what this person may not count."""
+async def _picture(request: Request, state: ScopedState, run_filter: Filter, current_time: datetime) -> Picture | None:
+    """Return the histogram of when the matching runs ended.
+
+    Return None if the filter searches text or arguments, or matches only unfinished runs, or if the engine rejects the
+    filter for a histogram or does not let this user count the runs.
+    """
     if (
-        chosen.text
-        or chosen.arguments
-        or chosen.retrying
-        or (chosen.status and FINAL_STATUSES.isdisjoint(chosen.status))
+        run_filter.text
+        or run_filter.arguments
+        or run_filter.retrying
+        or (run_filter.status and FINAL_STATUSES.isdisjoint(run_filter.status))
     ):
         return None
-    end = chosen.ended_before or moment
-    start = chosen.ended_after or max(chosen.started_after or end - _USUAL, end - PERIODS["30d"].length)
+    end = run_filter.ended_before or current_time
+    # Without a bound on when the runs ended, begin where they may have started, but at most 30 days back.
+    start = run_filter.ended_after or max(run_filter.started_after or end - _USUAL, end - PERIODS["30d"].length)
     columns = _COLUMNS.get(end - start, _COLUMNS[timedelta(days=1)])
     try:
-        found = await state.engine.histogram(replace(chosen, ended_after=start), columns)
+        histogram = await state.engine.histogram(replace(run_filter, ended_after=start), columns)
     except (InvalidOptionError, NotPermittedError):
         return None
     link = linker(request)
-    times = dict.fromkeys(TIMES)
+    cleared_time_filters = dict.fromkeys(TIMES)
 
-    def address(start: datetime, end: datetime) -> str:
-        return link(**{**times, "endedAfter": written(start), "endedBefore": written(end)})
+    # Each column links to the same list, narrowed to the runs that ended in the column's interval.
+    def column_url(start: datetime, end: datetime) -> str:
+        return link(**{**cleared_time_filters, "endedAfter": written(start), "endedBefore": written(end)})
 
-    runs = sum(one.completed + one.failed + one.cancelled for one in found.columns)
-    return Picture(chart(columns_of(found, address), _CHART_PX), chosen.ended_before, runs)
+    run_count = sum(column.completed + column.failed + column.cancelled for column in histogram.columns)
+    return Picture(chart(columns_of(histogram, column_url), _CHART_PX), run_filter.ended_before, run_count)

@@ -1,4 +1,8 @@
-"""Schedules: what starts runs at set times, with its next times and last runs; run now, pause and resume."""
+"""The pages for schedules, which start runs at set times, and their buttons: run now, pause and resume.
+
+Each page puts a new random nonce, ``once``, into its "run now" forms. `Submission` uses the nonce as an idempotency
+key, so that a double click starts only one run. A *tick* is a time at which a schedule is due.
+"""
 
 from __future__ import annotations
 
@@ -32,28 +36,35 @@ _OVERLAPS = {
     "allow": "Runs may overlap.",
     "cancel": "A new run cancels the last one if it has not ended.",
 }
+"""The explanation of each overlap policy, which says what a schedule does while its last run has not ended."""
 
 
 @router.get("/schedules")
 async def schedules_page(request: Request, state: RequestState, principal: Reader) -> HTMLResponse:
-    """All schedules, with the next time and the last run of each. Those that need attention come first."""
+    """Show all schedules, with the next tick and the last run of each. Those that need attention come first."""
     groups = grouped(await _rows(state))
     return await render(request, "schedules.html", groups=groups, titles=TITLE_BY_GROUP, once=Ids().secret())
 
 
 @router.get("/schedules/{name}")
 async def schedule_page(name: str, request: Request, state: RequestState, principal: Reader) -> HTMLResponse:
-    """One schedule: its next times, its last runs, and what it skipped or missed."""
+    """Show one schedule: its next ticks, its last runs, and the ticks that it skipped or missed."""
     return await _show(request, state, name)
 
 
 @router.post("/schedules/{name}/trigger")
 async def trigger(name: str, request: Request, state: RequestState, principal: Starter) -> Response:
-    """Start one run now and lead to it. A run is cancelled only if the form has named it; otherwise the page asks."""
+    """Start a run of the schedule now, and redirect to that run.
+
+    With the overlap policy ``cancel``, this cancels the schedule's unfinished run, `row.replaced_run`. The form must
+    name that run in ``cancels``, which shows that the user was warned. Otherwise nothing starts, and the schedule's
+    page opens with the confirmation dialog.
+    """
     form = await request.form(max_files=0)
     row = await _row(state, name)
     submission = Submission(state, str(form.get("once", "")), f"schedule {name}")
     cancels_unannounced = row.replaced_run not in (None, form.get("cancels"))
+    # After a double click, the unfinished run may be the one that this very form started. `start_once` then returns it.
     if cancels_unannounced and await submission.earlier_run() is None:
         return see(f"/schedules/{quote(name, safe='')}?{urlencode({'sheet': f'run-{name}'})}")
     try:
@@ -65,7 +76,7 @@ async def trigger(name: str, request: Request, state: RequestState, principal: S
 
 @router.post("/schedules/{name}/{action}")
 async def change(name: str, action: Literal["pause", "resume"], state: RequestState, principal: Starter) -> Response:
-    """Pause or resume, as a button asks."""
+    """Pause or resume a schedule, and redirect to its page."""
     schedule = await find_schedule(state, name)
     with acting_as(principal):
         await state.engine.change_schedule(schedule.name, action, principal.name)
@@ -86,6 +97,7 @@ async def _row(state: ScopedState, name: str) -> ScheduleRow:
 async def _show(
     request: Request, state: ScopedState, name: str, problem: OSProtocolError | None = None
 ) -> HTMLResponse:
+    """Render a schedule's page. `problem` is the reason why "run now" failed, if it did."""
     row = await _row(state, name)
     runs = await state.engine.list_runs(Filter(labels={SCHEDULE_LABEL: name}), _RECENT, None)
     zone = zone_for_display(row.info.zone)

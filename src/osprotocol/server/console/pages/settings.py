@@ -1,4 +1,10 @@
-"""Settings: who am I, my tokens, the theme, the keys; for admins also people."""
+"""The settings page and its forms: theme, password, deputy, API tokens and, for admins, users.
+
+A form that succeeds redirects back to its section, and one that fails renders the page again with the error. A new
+token or sign-in link is shown in the response itself, without a redirect, because its secret can be shown only once.
+The sections for push devices and notification addresses come from `devices.py` and `reach.py`. After a change to users
+or tokens, `notify_rights_changed` makes the open event streams check their permissions again.
+"""
 
 from __future__ import annotations
 
@@ -25,14 +31,18 @@ router = page_router()
 AnyUser = Annotated[Principal, allow(Permission.OWN)]
 UserAdmin = Annotated[Principal, allow(Permission.PEOPLE)]
 ABSENCES = {"1": "1 day", "3": "3 days", "7": "1 week", "14": "2 weeks", "21": "3 weeks", "28": "4 weeks"}
-"""By days from now: a browser without script does not say in which time zone it is."""
+"""The choices for the length of an absence, as labels by days.
+
+They are durations and not dates, because a browser without JavaScript does not report its time zone.
+"""
 LIFETIMES = {"7": "7 days", "30": "30 days", "90": "90 days", "365": "1 year", "": "never"}
+"""The choices for the lifetime of a token, as labels by days; "" is a token that never expires."""
 _YEAR_S = 365 * 86_400
 
 
 @router.get("/settings")
 async def settings_page(request: Request, state: RequestState, principal: AnyUser) -> HTMLResponse:
-    """What a person can set."""
+    """Show the settings."""
     return await _page(request, state)
 
 
@@ -46,27 +56,43 @@ async def _page(
     secret: str | None = None,
     invited: tuple[str, str] | None = None,
 ) -> HTMLResponse:
-    is_keeper, me = state.principal.may(Permission.PEOPLE), await state.services.users.find(state.principal.name)
-    shared = GRANTS[Role.VIEWER] | {Permission.RESPOND}  # whoever has it has a more exact one too
+    """Render the settings page.
+
+    Args:
+        request: the HTTP request.
+        state: the server, scoped to the user.
+        problem: the error of the submitted form, if it failed.
+        area: which form failed: ``password``, ``away``, ``token``, ``user`` (a new user) or ``people`` (a changed one).
+        values: the submitted fields, with which that form is filled again.
+        secret: the secret of the token that was just created.
+        invited: a user's name and the sign-in link that was just created for that user.
+    """
+    is_user_admin, user = state.principal.may(Permission.PEOPLE), await state.services.users.find(state.principal.name)
+    # The page describes each role by what it adds to a viewer. RESPOND is left out, because every role that has it also
+    # has a more specific permission.
+    unlisted_permissions = GRANTS[Role.VIEWER] | {Permission.RESPOND}
     return await render(
         request,
         "settings.html",
         status=200 if problem is None else problem.http_status,
+        # The page may contain a secret.
         headers={"Cache-Control": "no-store"},
         problem=problem,
         area=area,
         values=Given(values or {}),
         roles=[role.value for role in Role],
         own_roles=[role.value for role in Role if role in state.principal.roles],
-        grants={role.value: sorted(one.value for one in GRANTS[role] - shared) for role in Role},
-        tokens=list(reversed(await state.services.tokens.all() if is_keeper else await own_tokens(state))),
-        is_keeper=is_keeper,
-        users=await state.services.users.all() if is_keeper else [],
+        grants={
+            role.value: sorted(permission.value for permission in GRANTS[role] - unlisted_permissions) for role in Role
+        },
+        tokens=list(reversed(await state.services.tokens.all() if is_user_admin else await own_tokens(state))),
+        is_keeper=is_user_admin,
+        users=await state.services.users.all() if is_user_admin else [],
         lifetimes=LIFETIMES,
         secret=secret,
         invited=invited,
-        me=me,
-        away=me.away if me is not None and me.away is not None and me.away.until > now(request) else None,
+        me=user,
+        away=user.away if user is not None and user.away is not None and user.away.until > now(request) else None,
         absences=ABSENCES,
         address=state.address,
         **await device_values(state),
@@ -77,11 +103,11 @@ async def _page(
 @router.post("/settings/theme")
 async def choose_theme(request: Request, principal: AnyUser) -> Response:
     """Light, dark, or as the system says; kept in this browser."""
-    chosen = str((await request.form(max_files=0)).get("theme", ""))
+    theme = str((await request.form(max_files=0)).get("theme", ""))
     response = see("/settings?done=saved#theme")
     secure = request.url.scheme == "https"
-    if chosen in ("light", "dark"):
-        response.set_cookie(THEME_COOKIE, chosen, max_age=_YEAR_S, samesite="strict", httponly=True, secure=secure)
+    if theme in ("light", "dark"):
+        response.set_cookie(THEME_COOKIE, theme, max_age=_YEAR_S, samesite="strict", httponly=True, secure=secure)
     else:
         response.delete_cookie(THEME_COOKIE, samesite="strict", httponly=True, secure=secure)
     return response
@@ -91,37 +117,41 @@ async def choose_theme(request: Request, principal: AnyUser) -> Response:
 async def choose_password(request: Request, state: RequestState, principal: AnyUser) -> Response:
     """Choose one's own password; whoever has one has to know it. It signs out everywhere else."""
     form = await request.form(max_files=0, max_fields=10)
-    authenticator, address = authenticator_of(request), authenticator_of(request).address(request)
+    authenticator, client_address = authenticator_of(request), authenticator_of(request).address(request)
     try:
         if principal.session is None:
             raise NotPermittedError(principal.name, "choose a password with a token", "sign in with a browser")
-        authenticator.rate_limiter.begin_sign_in(address, principal.name)
-        known = await state.services.users.password_hash_of(principal.name)
-        if known is not None and not await authenticator.passwords.verify(str(form.get("current", "")), known):
+        # A guess at the current password counts against the same limit as a sign-in. The try counts as failed until
+        # `record_sign_in` resets the count.
+        authenticator.rate_limiter.begin_sign_in(client_address, principal.name)
+        current_hash = await state.services.users.password_hash_of(principal.name)
+        if current_hash is not None and not await authenticator.passwords.verify(
+            str(form.get("current", "")), current_hash
+        ):
             raise InvalidOptionError("current password", "is wrong")
-        authenticator.rate_limiter.record_sign_in(address, principal.name)
-        chosen = str(form.get("password", ""))
-        if chosen != str(form.get("again", "")):
+        authenticator.rate_limiter.record_sign_in(client_address, principal.name)
+        new_password = str(form.get("password", ""))
+        if new_password != str(form.get("again", "")):
             raise InvalidOptionError("password", "must be the same in both fields")
-        hashed = await authenticator.passwords.hash(chosen)
+        new_hash = await authenticator.passwords.hash(new_password)
         with acting_as(principal):
-            await state.services.users.change(principal.name, password_hash=hashed, by=principal.name)
+            await state.services.users.change(principal.name, password_hash=new_hash, by=principal.name)
     except OSProtocolError as error:
         return await _page(request, state, problem=error, area="password")
     authenticator.notify_rights_changed()
     response = see("/settings?done=saved#password")
-    await authenticator.sessions.open(
-        request, response, principal.name
-    )  # the password ended all sessions, this one too
+    # Changing the password has ended all of the user's sessions, including this one.
+    await authenticator.sessions.open(request, response, principal.name)
     return response
 
 
 @router.post("/settings/away")
 async def choose_deputy(request: Request, state: RequestState, principal: AnyUser) -> Response:
-    """Let somebody answer in one's place for a while, or end that."""
+    """Name a deputy, who may answer in the user's place for some days. The action ``back`` ends the absence."""
     form = await request.form(max_files=0)
     deputy, days = str(form.get("deputy", "")).strip(), str(form.get("days", ""))
     try:
+        # A leaked token must not be able to redirect the user's votes.
         principal.check_session("choose a deputy")
         if days not in ABSENCES and form.get("action") != "back":
             raise InvalidOptionError("until", "choose one of the listed times")
@@ -138,7 +168,7 @@ async def choose_deputy(request: Request, state: RequestState, principal: AnyUse
 
 @router.post("/settings/tokens")
 async def add_token(request: Request, state: RequestState, principal: AnyUser) -> HTMLResponse:
-    """Make a token for oneself. Its secret is on the page that answers, once."""
+    """Create an API token for the user, and show its secret once, in the response."""
     form = await request.form(max_files=0)
     label, days = str(form.get("label", "")).strip(), str(form.get("days", "30"))
     workflows = _names(form.get("workflows", ""))
@@ -155,6 +185,7 @@ async def add_token(request: Request, state: RequestState, principal: AnyUser) -
         body = NewTokenBody.model_validate(
             {"label": label, "roles": roles, "workflows": workflows or None, "expires_at": expires_at}
         )
+        # The API's own check decides whether this principal may create such a token.
         check_new_token(principal, body)
         with acting_as(principal):
             _, secret = await state.services.tokens.add(
@@ -167,7 +198,7 @@ async def add_token(request: Request, state: RequestState, principal: AnyUser) -
 
 @router.post("/settings/tokens/{token_id}/revoke")
 async def revoke_token(token_id: str, request: Request, state: RequestState, principal: AnyUser) -> Response:
-    """Refuse a token from now on: one's own or, for admins, anybody's."""
+    """Revoke one of the user's own tokens. An admin may revoke anybody's."""
     is_own = any(token.id == token_id for token in await own_tokens(state))
     if not is_own and not principal.may(Permission.PEOPLE):
         raise InvalidOptionError("token", f"you have no token {token_id[:40]!r}")
@@ -182,7 +213,7 @@ async def revoke_token(token_id: str, request: Request, state: RequestState, pri
 
 @router.post("/settings/users")
 async def add_user(request: Request, state: RequestState, principal: UserAdmin) -> Response:
-    """Let a person sign in; the page that answers has a link that signs the person in once."""
+    """Create a user, and show a one-time sign-in link for the admin to pass on."""
     form = await request.form(max_files=0)
     name, roles = str(form.get("name", "")).strip(), [str(role) for role in form.getlist("role")]
     try:
@@ -196,14 +227,23 @@ async def add_user(request: Request, state: RequestState, principal: UserAdmin) 
                 name, roles, groups=groups, workflows=workflows or None, by=principal.name
             )
     except OSProtocolError as error:
-        typed = {"name": name, "role": roles, **{field: str(form.get(field, "")) for field in ("groups", "workflows")}}
-        return await _page(request, state, problem=error, area="user", values=typed)
+        submitted = {
+            "name": name,
+            "role": roles,
+            **{field: str(form.get(field, "")) for field in ("groups", "workflows")},
+        }
+        return await _page(request, state, problem=error, area="user", values=submitted)
     return await _with_link(request, state, user.name)
 
 
 @router.post("/settings/users/{name}")
 async def change_user(name: str, request: Request, state: RequestState, principal: UserAdmin) -> Response:
-    """Change a person's roles, refuse or admit the person, or make a sign-in link."""
+    """Change a user, as the field ``action`` says.
+
+    - ``link`` creates a one-time sign-in link.
+    - ``disable`` and ``enable`` change only whether the user is disabled.
+    - Any other action saves the roles, and the groups and workflows if the form has those fields.
+    """
     form = await request.form(max_files=0)
     action, roles = str(form.get("action", "")), [str(role) for role in form.getlist("role")]
     try:
@@ -215,6 +255,8 @@ async def change_user(name: str, request: Request, state: RequestState, principa
         if disabled is None and (not roles or not set(roles) <= {role.value for role in Role}):
             raise InvalidOptionError("roles", "choose at least one of the roles")
         change = ChangeUserBody.model_validate({"roles": roles if disabled is None else None, "disabled": disabled})
+        # None leaves a setting unchanged. An empty workflows field gives (), which lifts the restriction to some
+        # workflows.
         groups = _lines(form["groups"]) if disabled is None and "groups" in form else None
         workflows = _names(form["workflows"]) if disabled is None and "workflows" in form else None
         with acting_as(principal):
@@ -231,6 +273,7 @@ async def change_user(name: str, request: Request, state: RequestState, principa
     except OSProtocolError as error:
         return await _page(request, state, problem=error, area="people")
     authenticator_of(request).notify_rights_changed()
+    # If the change has left requests waiting for this user that nobody can decide, offer to reassign them.
     if (await state.services.open_requests.with_stranded(user)).stranded:
         return see(f"/settings/reassign?from={quote(user.name, safe='')}&done=saved")
     return see("/settings?done=saved#people")
@@ -242,11 +285,12 @@ def _lines(text: object) -> list[str]:
 
 
 def _names(text: object) -> tuple[str, ...]:
-    """Names of workflows, separated by commas."""
+    """Parse a comma-separated list of workflow names."""
     return tuple(name.strip() for name in str(text).split(",") if name.strip())
 
 
 async def _with_link(request: Request, state: ScopedState, name: str) -> HTMLResponse:
+    """Create a one-time sign-in link for the user `name`, and render the settings page with that link."""
     with acting_as(state.principal):
         code = await state.services.links.create_sign_in(
             name, now(request) + SIGN_IN_LINK_LIFETIME, by=state.principal.name

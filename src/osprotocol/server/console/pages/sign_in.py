@@ -1,4 +1,11 @@
-"""Signing in by password or by a link that works once, and signing out."""
+"""Signing in to the console, with a password or a one-time link, and signing out.
+
+A *company account* is one that an identity provider or an authenticating proxy vouches for. `sso.py` handles the
+provider, and both ways end in `enter`. The parameter ``next`` is the path to go to after signing in.
+
+The session cookie is ``SameSite=Strict``, so a browser omits it on a navigation that began on another site, even across
+redirects. In those cases, the page navigates once more by itself, with a ``Refresh`` header.
+"""
 
 from __future__ import annotations
 
@@ -22,6 +29,11 @@ from osprotocol.server.state import RequestState, ScopedState
 router = page_router()
 
 _LOCAL_PATH = re.compile(r"/(?![/\\])[^\\\x00-\x20\x7f]*\Z")
+"""Matches a path on this site.
+
+It rejects a leading ``//``, backslashes, spaces and control characters, with which a browser could read the text as
+another host.
+"""
 _WRONG = "The name or password is wrong."
 _NO_COOKIE = (
     "The browser did not keep the cookie of this sign-in. Allow cookies for this site; an admin can check that its "
@@ -31,7 +43,11 @@ _USED = "This link was already used or has expired. Ask for a new link, or use y
 
 
 def local_path(text: object) -> str:
-    """Where to go after signing in: a path of ours, never another site or, through ``..``, another application."""
+    """Return `text` if it is a safe path to redirect to after signing in, and otherwise "/".
+
+    A safe path leads neither to another site, nor through ``..`` to another application on this host, nor back to the
+    routes for signing in and out.
+    """
     if isinstance(text, str) and len(text) <= 2_000 and _LOCAL_PATH.match(text) and not text.startswith("/sign-"):
         return "/" if ".." in unquote(urlsplit(text).path).split("/") else text
     return "/"
@@ -39,45 +55,54 @@ def local_path(text: object) -> str:
 
 @router.get("/sign-in", dependencies=[allow(Permission.PUBLIC)])
 async def show_sign_in(request: Request, state: RequestState) -> Response:
-    """The form; with ``?code=`` a button that uses the link. Showing it changes nothing: scanners open links too."""
-    there = local_path(request.query_params.get("next"))
+    """Show the sign-in form, unless the visitor can continue without it.
+
+    With ``?code=``, the page has a button that redeems the one-time link. Showing it does not use up the link, because
+    mail scanners open links too. Without a code, the first of these applies:
+
+    - A visitor who is signed in is redirected to ``next``.
+    - ``?signed`` means that `enter` has just set the cookie, so the browser must have dropped it. The page says so.
+    - A visitor from another site reloads the page once, marked with ``?again``.
+    - A visitor whom the authenticating proxy names is signed in.
+    """
+    next_path = local_path(request.query_params.get("next"))
     code = request.query_params.get("code", "")[:200]
     if not code:
         if await authenticator_of(request).current_principal(request) is not None:
-            return see(there)
+            return see(next_path)
         if "signed" in request.query_params:
-            return await sign_in_page(request, there, problem=_NO_COOKIE, status=401)
+            return await sign_in_page(request, next_path, problem=_NO_COOKIE, status=401)
         if request.headers.get("sec-fetch-site") == "cross-site" and "again" not in request.query_params:
-            # Whoever follows a link from another site comes without the strict cookie; asking once more from a page
-            # of ours brings it along.
-            again = f"/sign-in?{urlencode({'next': there, 'again': 1})}"
-            return await sign_in_page(request, there, headers={"Refresh": f"0; url={url(again)}"})
+            # The visitor may have a session whose cookie the browser omitted. A reload from our own page sends it.
+            reload_path = f"/sign-in?{urlencode({'next': next_path, 'again': 1})}"
+            return await sign_in_page(request, next_path, headers={"Refresh": f"0; url={url(reload_path)}"})
         account = authenticator_of(request).company.named_by_proxy(request)
         if account is not None:
             authenticator_of(request).rate_limiter.spend("sign-ins with a company account", account.subject)
-            return await enter(request, state, account, there, "proxy")
-    return await sign_in_page(request, there, code=code)
+            return await enter(request, state, account, next_path, "proxy")
+    return await sign_in_page(request, next_path, code=code)
 
 
 @router.post("/sign-in", dependencies=[allow(Permission.PUBLIC)])
 async def sign_in(request: Request, state: RequestState) -> Response:
-    """Sign in; the browser gets a new session."""
+    """Check the password or the code of a one-time link, open a session, and redirect to ``next``."""
+    # There is no session yet, and so no CSRF token. Check instead that the form came from our own page.
     csrf.check_from_our_page(request)
     form = await request.form(max_files=0, max_fields=10)
-    there, code = local_path(form.get("next")), str(form.get("code", ""))[:200]
+    next_path, code = local_path(form.get("next")), str(form.get("code", ""))[:200]
     name, password = str(form.get("name", ""))[:200].strip(), str(form.get("password", ""))
     try:
-        principal = await (_by_link(request, state, code) if code else _by_password(request, state, name, password))
+        user_name = await (_by_link(request, state, code) if code else _by_password(request, state, name, password))
     except TooManyRequestsError as error:
         return await sign_in_page(
-            request, there, code=code, name=name, problem=f"{str(error).capitalize()}.", status=429,
+            request, next_path, code=code, name=name, problem=f"{str(error).capitalize()}.", status=429,
             headers={"Retry-After": str(error.retry_after_s)},
         )  # fmt: skip
-    if principal is None:
-        return await sign_in_page(request, there, name=name, problem=_USED if code else _WRONG, status=401)
-    response = see(there)
-    await authenticator_of(request).sessions.open(request, response, principal)
-    await state.services.audit_log.record("session.open", principal, "link" if code else "password")
+    if user_name is None:
+        return await sign_in_page(request, next_path, name=name, problem=_USED if code else _WRONG, status=401)
+    response = see(next_path)
+    await authenticator_of(request).sessions.open(request, response, user_name)
+    await state.services.audit_log.record("session.open", user_name, "link" if code else "password")
     return response
 
 
@@ -85,7 +110,7 @@ async def sign_in(request: Request, state: RequestState) -> Response:
 async def sign_out(
     request: Request, state: RequestState, principal: Annotated[Principal, allow(Permission.OWN)]
 ) -> RedirectResponse:
-    """End the session; its live streams close."""
+    """End the browser's session, which also closes its event streams. A token has no session, and is rejected."""
     if principal.session is None:
         raise NotPermittedError(
             principal.name, "sign out", "revoke the token with 'osp token revoke' or in the settings"
@@ -97,15 +122,17 @@ async def sign_out(
 
 
 async def enter(request: Request, state: ScopedState, account: Account, there: str, via: str) -> Response:
-    """Sign in the user who has an account elsewhere.
+    """Sign in the user of a company account, and return a page that continues to the path `there`.
 
-    The browser may come from another site, and then sends its new cookie only after a page of ours has asked for it.
+    `via` names the way of signing in, for the audit log. The response is a page and not a redirect, because a browser
+    that comes from another site sends the new cookie only on a navigation from our own page.
 
     Raises:
-        NotPermittedError: the person may not sign in, with the reason. Also as `Company.admit`.
+        NotPermittedError: the person may not sign in; the error says why. `Company.admit` lists further errors.
     """
     authenticator = authenticator_of(request)
     name = await authenticator.company.admit(account, via)
+    # `admit` sets the user's roles from the account's groups, so open event streams must check their permissions again.
     authenticator.notify_rights_changed()
     onward = f"/sign-in?{urlencode({'next': there, 'signed': 1})}"
     headers = {"Refresh": f"0; url={url(onward)}"}
@@ -116,6 +143,7 @@ async def enter(request: Request, state: ScopedState, account: Account, there: s
 
 
 async def _by_link(request: Request, state: ScopedState, code: str) -> str | None:
+    """Redeem the code of a one-time link. Return the user's name; None if the code is unknown, used or expired."""
     authenticator = authenticator_of(request)
     authenticator.rate_limiter.spend("sign-in links", authenticator.address(request))
     user = await state.services.links.redeem_sign_in(code)
@@ -123,20 +151,27 @@ async def _by_link(request: Request, state: ScopedState, code: str) -> str | Non
 
 
 async def _by_password(request: Request, state: ScopedState, name: str, password: str) -> str | None:
+    """Check a name and a password. Return the user's name as it is stored; None if either is wrong.
+
+    Raises:
+        TooManyRequestsError: too many sign-ins have failed, or too many are in progress.
+    """
     authenticator: Authenticator = authenticator_of(request)
-    address = authenticator.address(request)
-    authenticator.rate_limiter.begin_sign_in(address, name)
+    client_address = authenticator.address(request)
+    # The try counts as failed until `record_sign_in` resets the count.
+    authenticator.rate_limiter.begin_sign_in(client_address, name)
     user = await state.services.users.find(name)
-    usable = user is not None and not user.disabled
-    is_right = await authenticator.passwords.verify(
-        password, await state.services.users.password_hash_of(name) if usable else None
+    is_enabled = user is not None and not user.disabled
+    # This runs even for an unknown or disabled user, so that the response time does not reveal which names exist.
+    is_password_correct = await authenticator.passwords.verify(
+        password, await state.services.users.password_hash_of(name) if is_enabled else None
     )
-    if is_right and user is not None:
-        authenticator.rate_limiter.record_sign_in(address, name)
+    if is_password_correct and user is not None:
+        authenticator.rate_limiter.record_sign_in(client_address, name)
         return user.name
     if user is not None and authenticator.rate_limiter.may_audit_failure():
-        # Of a name that nobody has nothing is written: people type passwords into the wrong field.
-        await state.services.audit_log.record("session.fail", user.name, "password", {"address": address})
+        # An unknown name is never recorded, because people sometimes type their password into the name field.
+        await state.services.audit_log.record("session.fail", user.name, "password", {"address": client_address})
     return None
 
 
@@ -151,8 +186,19 @@ async def sign_in_page(
     status: int = 200,
     headers: dict[str, str] | None = None,
 ) -> Response:
-    """The page with every way to sign in; with `onward` only the way on, for a person who just did."""
-    way_in = authenticator_of(request).company.way_in
+    """Render the sign-in page.
+
+    Args:
+        request: the HTTP request.
+        there: the path to go to after signing in.
+        code: the code of a one-time link, for which the page shows a button.
+        name: the user name to fill in.
+        problem: why the last try failed.
+        onward: for a person who has just signed in, the path to continue to. The page then shows only that link.
+        status: the HTTP status of the response.
+        headers: more headers of the response.
+    """
+    sso_url = authenticator_of(request).company.way_in
     return await render(
         request,
         "sign_in.html",
@@ -163,5 +209,5 @@ async def sign_in_page(
         name=name,
         problem=problem,
         onward=onward,
-        company=None if way_in is None else f"{way_in}?{urlencode({'next': there})}",
+        company=None if sso_url is None else f"{sso_url}?{urlencode({'next': there})}",
     )
