@@ -141,6 +141,7 @@ class Scope:
     async def _name_and_data(
         self, event_type: str, name: str | None, data: dict[str, Any]
     ) -> tuple[str | None, dict[str, Any]]:
+        """Return an event's name and data without references to hidden runs; the same objects if there are none."""
         if event_type in _OF_THREADS:
             return name, {}
         if event_type in _OF_STARTS:
