@@ -269,22 +269,22 @@ def _hung(survey: Survey) -> Iterator[Incident]:
         return survey.at - to_datetime(silence.since) >= max(limit, at_least)
 
     slow = (silence for silence in survey.silences if has_lasted(silence, LASTING))
-    for workflow, silences in _grouped(slow, lambda silence: silence.workflow).items():
-        oldest = min(silences, key=lambda silence: silence.since)
+    for workflow, runs in _grouped(slow, lambda silence: silence.workflow).items():
+        oldest = min(runs, key=lambda silence: silence.since)
         # The step's name is "" if it is unknown, and the workflow's own name for a task.
         since, step = to_datetime(oldest.since), "it" if oldest.step in ("", workflow) else f"step {oldest.step}"
         usual = "has never completed before"
         if oldest.usual_us is not None:
             usual = f"normally takes up to {duration(oldest.usual_us / US_PER_MS)}"
         remedy = f"{_way_out_of(oldest)} ({_prices.CONTINUE}); then set a timeout, or report progress"
-        without_timeout = [silence for silence in silences if not silence.has_timeout]
+        without_timeout = [silence for silence in runs if not silence.has_timeout]
         yield Incident(
             "hung",
             workflow,
-            len(silences),
+            len(runs),
             since,
             _warning_if(any(has_lasted(silence, _HANG_WITHOUT_HISTORY, LASTING) for silence in without_timeout)),
-            f"{count(len(silences), 'run')} of {workflow} may be hung, with no progress for {duration(survey.at - since)}",
+            f"{count(len(runs), 'run')} of {workflow} may be hung, with no progress for {duration(survey.at - since)}",
             remedy if without_timeout else "wait for its timeout",
             f"runs/{oldest.run_id}",
             f"see run {oldest.run_id}; {step} {usual}",
