@@ -69,7 +69,8 @@ _API_ROUTES = tuple(route for router in API_ROUTERS for route in router.routes)
 _OTHER_ROUTES = (*console.routes(), *mcp_mount.router.routes, *a2a.router.routes)
 """The routes that the OpenAPI description leaves out: the console, MCP and A2A."""
 _FIRST_SEGMENTS = frozenset(cast("Route", route).path.split("/")[1] for route in (*_API_ROUTES, *_OTHER_ROUTES))
-"""The first path segment of every route, such as ``api`` and ``runs``."""
+"""The first path segment of every route, such as ``api``. `start_checks.py` rejects a URL prefix that begins with
+one."""
 
 
 def create_app(client: Client, books: Services, settings: ServerSettings) -> FastAPI:

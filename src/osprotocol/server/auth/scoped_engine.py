@@ -304,8 +304,8 @@ class ScopedEngine:
                 yield items
 
     async def whole(self, holder: Holder) -> Holder:
-        """Return an event, step or request with its large values loaded in place of their previews, and redacted."""
-        # `whole_bytes` is the size of the large values, so 0 means that there is nothing to load.
+        """Return an event, step or request with its large value loaded in place of the preview, and redacted."""
+        # `whole_bytes` is 0 if there is no large value, or if the value is over 1 MiB and so stays a preview.
         if not whole_bytes(holder):
             return holder
         loaded = await self._engine.whole(holder)
