@@ -129,6 +129,7 @@ class Mail:
         return f"{code} {escape_invisible(redact_text(line, fully=True))[:_REPLY_CHARACTERS]}".rstrip()
 
     def _connect(self) -> smtplib.SMTP:
+        """Return a session that is ready to send: encrypted if possible, and signed in if the URL has a user."""
         server = self._open()
         try:
             server.ehlo_or_helo_if_needed()

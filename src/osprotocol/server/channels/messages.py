@@ -365,6 +365,7 @@ def _result_item(result: RunResult) -> str:
 
 
 def _listing(title: str, lines: Sequence[str], total: int, links: Sequence[str] = ()) -> Listing:
+    """Build a list whose `lines` describe the first of `total` items. Lines beyond `links` get no link."""
     items = zip_longest(lines, links[: len(lines)], fillvalue="")
     return Listing(f"{title[0].upper()}{title[1:]}:", tuple(items), total - len(lines))
 

@@ -20,7 +20,7 @@ ACTIONS: tuple[Action, ...] = tuple(ACTION_BY_NAME)
 
 
 def available_actions(run: RunSnapshot) -> tuple[Action, ...]:
-    """Return the actions that apply to a run in its current state."""
+    """Return the actions that suit a run's state, for a list of runs. A run that is being cancelled has none."""
     if run.status in ACTION_BY_NAME["retry"].statuses:
         return ("retry",)
     if run.status.is_final or run.cancelling:

@@ -33,7 +33,7 @@ class Connection(SocketModeClient):
     """The SDK's Socket Mode client, with the socket of each connection wrapped in `_Ending`."""
 
     def connect(self) -> None:
-        """Open a new connection, in place of the one before."""
+        """Open a new connection and wrap its socket. The SDK also calls this to reconnect."""
         super().connect()
         session = self.current_session
         if session is not None and session.sock is not None:

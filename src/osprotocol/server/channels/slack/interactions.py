@@ -154,7 +154,7 @@ class InteractionHandler:
             await self._send_ephemeral(click, notice(problem))
 
     async def _act(self, click: Click) -> str:
-        """Vote, or ask for the reason; return why that is not possible, or ""."""
+        """Record the vote, or open the modal for a rejection. Return why that is not possible, or ""."""
         principal = await self._principal_of(click.member)
         state = _SlackCaller(self._app_state, principal)
         request = await state.engine.find_request(click.version.request)

@@ -178,7 +178,11 @@ def escaped(text: str) -> str:
 
 
 def _lines(value: Any, path: str = "") -> Iterator[str]:
-    """No line can pass for another field: those of a longer text begin with a bar."""
+    """Yield a line such as ``items[1].price: 5`` for each value in a payload.
+
+    `path` is where `value` is in the payload; lists count from 1. Each line of a multi-line string begins with a bar,
+    and a key with a line break is quoted, so that no text can pass for another field.
+    """
     if isinstance(value, dict) and value:
         for key, child in value.items():
             key_text = key if key.isprintable() else encode(key)
@@ -204,7 +208,7 @@ def _section(text: str) -> Block:
 
 
 def _sections(paragraph: Paragraph) -> list[Block]:
-    """Literal text has no links, so each item with one gets a button."""
+    """Return the blocks for a paragraph. Plain text cannot have links, so linked items get a button each."""
     if not isinstance(paragraph, Listing) or not all(link for _, link in paragraph.lines):
         return [_section(str(paragraph))]
     items = [_section(text) | {"accessory": _link("Open", link)} for text, link in paragraph.lines]

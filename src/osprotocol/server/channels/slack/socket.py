@@ -38,9 +38,11 @@ _log = logging.getLogger("osprotocol.server")
 class Socket:
     """The Socket Mode connection.
 
+    Create it on the event loop and run `keep_open` as a task. To stop, cancel that task and then call `close`.
+
     Args:
         slack: the API client.
-        handle: acts on an interaction payload.
+        handle: called on the event loop with the payload of each interaction.
     """
 
     def __init__(self, slack: Slack, handle: Callable[[dict[str, Any]], Awaitable[None]]) -> None:
@@ -74,7 +76,11 @@ class Socket:
         return self._client.is_connected()
 
     def _on_request(self, client: BaseSocketModeClient, request: SocketModeRequest) -> None:
-        """Acknowledge and dispatch a request, in an SDK thread. Slack resends it if that takes over three seconds."""
+        """Acknowledge a request from Slack, and pass an interaction on to the event loop.
+
+        The SDK calls this in one of its threads. The acknowledgment comes first, because Slack resends a request that
+        has none after three seconds.
+        """
         with self._errors.guard("cannot confirm a click in Slack"):  # the SDK's own logger is disabled
             client.send_socket_mode_response({"envelope_id": request.envelope_id})
             if request.type == "interactive":

@@ -224,16 +224,16 @@ async def decide_many(http: HttpRequest, state: RequestState, principal: Answere
     if not form.get("confirmed") or "recount" in http.query_params:
         requests_and_versions = [(await _known(state, request_id), seen) for request_id, seen in picks]
         questions_and_versions = [
-            (await question_of(state, one), seen) for one, seen in requests_and_versions if one is not None
+            (await question_of(state, request), seen) for request, seen in requests_and_versions if request is not None
         ]
         # A request is checked in advance only if it is unchanged since it was selected, and no part of it is collapsed.
         # Collapsed parts do not matter for a rejection, or on a recount, where the reader has already checked the box
         # on this page.
         allows_collapsed = decision == "reject" or "recount" in http.query_params
         checked_payload_by_id = {
-            one.request.id: one.request.payload
-            for one, seen in questions_and_versions
-            if one.can_answer and seen == one.request.seen and (allows_collapsed or not one.folded)
+            question.request.id: question.request.payload
+            for question, seen in questions_and_versions
+            if question.can_answer and seen == question.request.seen and (allows_collapsed or not question.folded)
         }
         return await render(
             http,
@@ -256,7 +256,10 @@ async def decide_many(http: HttpRequest, state: RequestState, principal: Answere
     )
     vote_results = await each(votes, principal, lambda request_id: decide(state, body, votes[request_id]))
     # Failures come first.
-    results = [(one, await _known(state, one.id)) for one in sorted(vote_results, key=lambda one: one.ok)]
+    results = [
+        (vote_result, await _known(state, vote_result.id))
+        for vote_result in sorted(vote_results, key=lambda vote_result: vote_result.ok)
+    ]
     return await render(
         http,
         "decide_many.html",

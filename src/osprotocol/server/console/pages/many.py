@@ -137,7 +137,7 @@ def _order(form: FormData, current_time: datetime) -> Order:
 async def steer_many(
     request: Request, state: RequestState, principal: Annotated[Principal, allow(Permission.STEER)]
 ) -> HTMLResponse:
-    """Do one thing to each marked run, or to each that matches a filter. What cannot be taken back is shown first."""
+    """Apply an action to the marked runs or the next batch of matching runs, or first ask for confirmation."""
     # There is room for a full page of "run" fields, as many "again" fields, and the few others.
     form = await request.form(max_files=0, max_fields=2 * limits.PAGE_SIZE + 20)
     order = _order(form, now(request))
@@ -165,6 +165,7 @@ async def steer_many(
 
 
 async def _question_about_matching(state: ScopedState, run_filter: Filter, action: Action) -> _Question | None:
+    """Return the confirmation for the matching runs; None if the action needs none, or would change no run."""
     if action not in _ASKED:
         return None
     confirmation = await _count(state, run_filter, action)
@@ -208,7 +209,7 @@ async def _sorted_out(
 async def _show_outcomes(
     request: Request, engine: ScopedEngine, order: Order, outcomes: Sequence[BulkResult], next_cursor: str | None
 ) -> HTMLResponse:
-    """Show what became of each run, rejections first. `next_cursor` is the cursor of the next portion."""
+    """Render the result for each run, rejections first. `next_cursor` is None after the last batch."""
     run_by_id = await engine.snapshots([outcome.run_id for outcome in outcomes])
     results = [(outcome, run_by_id.get(outcome.run_id)) for outcome in sorted(outcomes, key=lambda outcome: outcome.ok)]
     # The page's title names the counts in this order, so the reversal puts the successes first.
@@ -229,6 +230,7 @@ async def _show_outcomes(
 async def _portion(
     state: ScopedState, run_filter: Filter, action: Action, cursor: str | None
 ) -> tuple[list[RunSnapshot], str | None]:
+    """Return the next batch of matching runs that the action suits, and the cursor after it (None at the end)."""
     bulk_action = ACTION_BY_NAME[action]
     # Drop the statuses to which the action never applies. If that leaves none, keep them all, because an empty tuple
     # would match every status.

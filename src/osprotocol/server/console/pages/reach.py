@@ -62,6 +62,7 @@ async def _page(
     submitted: dict[str, str] | None = None,
     test_results: list[ReachTest] | None = None,
 ) -> HTMLResponse:
+    """Render the page, with an error and the `submitted` fields that caused it, or with a test's results."""
     values = {**await reach_values(request, state), "sent": Given(submitted or {})}
     status = 200 if problem is None else problem.http_status
     headers = {"Cache-Control": "no-store"}

@@ -182,7 +182,7 @@ def _is_unclear(request: Request, decision: str, entries: Entries) -> bool:
 async def delegate_request(
     request_id: str, http: HttpRequest, state: RequestState, principal: Annotated[Principal, allow(Permission.ANSWER)]
 ) -> Response:
-    """Let another person answer; what is wrong with that is said beside the request."""
+    """Delegate the user's answer to the person in the field ``to``. On an error, show the dialog again."""
     request, entries = await _find(state, request_id), await entries_in(http)
     fields = Given({name: first_of(entries, name) for name in entries})
     try:

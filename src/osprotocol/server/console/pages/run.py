@@ -126,7 +126,7 @@ async def _page(
 
 
 async def _saga_note(state: ScopedState, run: RunSnapshot, offer: Offer) -> str:
-    """Return what a retry will do with the sagas that have rolled back, if the run can be retried."""
+    """Return the text that says what a retry will do with rolled-back sagas; "" if no retry is possible."""
     can_be_retried = "retry" in available_actions(run) and "retry" not in offer.obstacle_by_action
     return before_retry(await previews_of(state).repeated_sagas(run.id)) if can_be_retried else ""
 
@@ -171,13 +171,14 @@ async def _count_children(state: ScopedState, run: RunSnapshot, timeline: Timeli
 
 
 async def _failure(state: ScopedState, run: RunSnapshot, timeline: Timeline) -> Failure | None:
+    """Return the summary of why the run failed; None if it did not fail."""
     bar = cause_of(run, timeline)
     events = [] if bar is None or not bar.event else await state.engine.read_events(run.id, bar.event - 1, 1)
     return failure_of(run, timeline, data_of(events))
 
 
 async def _alike(state: ScopedState, run: RunSnapshot) -> int:
-    """How many other runs failed for the same reason in the last 24 hours and have not been retried."""
+    """Count the workflow's other runs that failed for the same reason in the last day and were not retried."""
     if run.failure is None:
         return 0
     # The 1 is the number of histogram columns. Only the total is used.

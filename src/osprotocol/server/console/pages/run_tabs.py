@@ -107,6 +107,7 @@ async def _values(state: ScopedState, run: RunSnapshot) -> dict[str, Any]:
 
 
 async def _events(request: Request, state: ScopedState, run: RunSnapshot) -> dict[str, Any]:
+    """Return the variables for one page of events. Page 1 has the oldest, and the default is the last page."""
     # `run.event` is the number of the newest event. The double negation rounds the division up.
     pages = max(1, -(-run.event // EVENTS_PER_PAGE))
     page = min(max(number_in(request, "page") or pages, 1), pages)
@@ -153,7 +154,7 @@ async def _timeline(request: Request, state: ScopedState, run: RunSnapshot, time
 async def _checkpoint_of(
     state: ScopedState, run: RunSnapshot, timeline: Timeline, bar: Bar | None
 ) -> ShownCheckpoint | None:
-    """Return the checkpoint from which the step of a bar would continue."""
+    """Return the checkpoint from which a bar's step would continue; None if it has none, or has completed."""
     if bar is None or bar.kind != "step" or bar.outcome == "completed" or not timeline.may_have_checkpoints:
         return None
     # Read at most one checkpoint, that of the step's position.

@@ -57,7 +57,7 @@ class Picture:
 async def runs_page(
     request: Request, state: RequestState, principal: Annotated[Principal, allow(Permission.READ)]
 ) -> HTMLResponse:
-    """The list of runs; its filters are in the address."""
+    """Show one page of the runs that match the URL's filters. Invalid filters give an error and the default list."""
     query, current_time = request.query_params, now(request)
     filter_values = {name: query[name].strip() for name in FIELDS if query.get(name, "").strip()}
     problem: OSProtocolError | None = None

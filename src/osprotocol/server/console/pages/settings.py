@@ -102,7 +102,7 @@ async def _page(
 
 @router.post("/settings/theme")
 async def choose_theme(request: Request, principal: AnyUser) -> Response:
-    """Light, dark, or as the system says; kept in this browser."""
+    """Store the theme, light or dark, in a cookie. Any other value deletes it, so the system's theme applies."""
     theme = str((await request.form(max_files=0)).get("theme", ""))
     response = see("/settings?done=saved#theme")
     secure = request.url.scheme == "https"
@@ -115,7 +115,7 @@ async def choose_theme(request: Request, principal: AnyUser) -> Response:
 
 @router.post("/settings/password")
 async def choose_password(request: Request, state: RequestState, principal: AnyUser) -> Response:
-    """Choose one's own password; whoever has one has to know it. It signs out everywhere else."""
+    """Set the user's own password, which ends their other sessions. An existing password must be entered too."""
     form = await request.form(max_files=0, max_fields=10)
     authenticator, client_address = authenticator_of(request), authenticator_of(request).address(request)
     try:
@@ -280,7 +280,7 @@ async def change_user(name: str, request: Request, state: RequestState, principa
 
 
 def _lines(text: object) -> list[str]:
-    """Names, one a line: those of a directory may have commas."""
+    """Parse group names, one on each line, because names from a directory service may contain commas."""
     return [line.strip() for line in str(text).splitlines() if line.strip()]
 
 
