@@ -55,8 +55,8 @@ def actions_on(statuses: Sequence[RunStatus]) -> tuple[Action, ...]:
 
 
 def is_paused(run: RunSnapshot) -> bool:
-    """Return whether the run itself is paused. A pause inherited from its parent does not count."""
-    # An inherited pause names the run that it comes from.
+    """Return whether the run itself is paused. Waiting for a paused child run does not count."""
+    # `waiting_on` also has the waits of child runs, which carry the child's id.
     return any(wait.kind == "paused" and wait.run_id is None for wait in run.waiting_on)
 
 
