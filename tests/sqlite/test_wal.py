@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager, closing
 import apsw
 import pytest
 
-from osprotocol._services.incidents import episodes, survey
+from osprotocol._services.incidents import alerts, survey
 from osprotocol._services.incidents.rules import find_incidents
 from osprotocol._sqlite import wal
 from tests.server.incidents import diagnosis, get, samples
@@ -57,7 +57,7 @@ async def test_the_doctor_the_console_and_the_metrics_report_it():
 async def test_it_is_announced_with_its_remedy_after_five_minutes():
     async with held_log() as (made, _):
         incidents = find_incidents(await survey.take_survey(made.services.database), is_admin=False)
-    [news] = episodes.news_in(episodes.observed({}, incidents, 0), incidents, 300_000_000)
+    [news] = alerts.due_notifications(alerts.evaluate({}, incidents, 0), incidents, 300_000_000)
     assert "end the read transaction" in news.advice
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from osprotocol._foundation.clock import from_datetime
 from osprotocol._lifecycle.state import RunState
-from osprotocol._services.incidents import episodes
+from osprotocol._services.incidents import alerts
 from osprotocol._services.incidents.incident import Kind
 from osprotocol._services.incidents.rules import find_incidents
 from osprotocol._services.incidents.silences import Silence
@@ -44,8 +44,8 @@ def messages(surveys):
     known, sent = {}, []
     for one in surveys:
         incidents, now = find_incidents(one), from_datetime(one.at)
-        news = episodes.news_in(known := episodes.observed(known, incidents, now), incidents, now)
-        known, sent = episodes.after_sending(known, news), [*sent, *(item.incident for item in news)]
+        news = alerts.due_notifications(known := alerts.evaluate(known, incidents, now), incidents, now)
+        known, sent = alerts.mark_notified(known, news), [*sent, *(item.incident for item in news)]
     return sent
 
 

@@ -2,7 +2,7 @@
 
 A *destination* is one address of a user or group in one channel, and can subscribe to problems.
 `NotificationDispatcher` calls `check` after its scans, `news_for` to learn what to send to a destination, and
-`record_sent` once the message has arrived. `episodes.py` stores what each destination has been sent, and decides when
+`record_sent` once the message has arrived. `alerts.py` stores what each destination has been sent, and decides when
 the start or end of an incident is worth a message.
 """
 
@@ -13,7 +13,7 @@ from functools import partial
 from typing import Final
 
 from osprotocol._foundation.clock import US_PER_S
-from osprotocol._services.incidents import episodes
+from osprotocol._services.incidents import alerts
 from osprotocol._services.incidents.incident import Incident
 from osprotocol._services.incidents.rules import find_incidents
 from osprotocol._services.incidents.survey import take_survey
@@ -57,12 +57,12 @@ class IncidentWatch:
             incidents_by_destination[destination.id] = find_incidents(survey, workflows, is_admin=is_admin)
         destination_ids = list(incidents_by_destination)
         stored = await database.read(
-            lambda reader: reader.read_all(partial(episodes.read_episodes, reader.query), destination_ids)
+            lambda reader: reader.read_all(partial(alerts.read_alerts, reader.query), destination_ids)
         )
         for destination_id, previous in zip(destination_ids, stored, strict=True):
-            change = partial(episodes.observed, incidents=incidents_by_destination[destination_id], now=now)
+            change = partial(alerts.evaluate, incidents=incidents_by_destination[destination_id], now=now)
             if change(previous) != previous:
-                await database.commit(partial(episodes.update, address=destination_id, change=change))
+                await database.commit(partial(alerts.update_alerts, address=destination_id, change=change))
         self._incidents = incidents_by_destination
         return True
 
@@ -71,9 +71,9 @@ class IncidentWatch:
         incidents = self._incidents.get(destination.id)
         if incidents is None or not destination.wants_problems:
             return []
-        return episodes.news_in(episodes.read_episodes(reader.query, destination.id), incidents, self._checked_at)
+        return alerts.due_notifications(alerts.read_alerts(reader.query, destination.id), incidents, self._checked_at)
 
     async def record_sent(self, destination: Destination, news: Sequence[Problem]) -> None:
         """Record that the result of `news_for` has reached a destination, so that it is not sent again."""
-        change = partial(episodes.after_sending, news=news)
-        await self._database.commit(partial(episodes.update, address=destination.id, change=change))
+        change = partial(alerts.mark_notified, notifications=news)
+        await self._database.commit(partial(alerts.update_alerts, address=destination.id, change=change))

@@ -60,7 +60,7 @@ def failure_of(run: RunState | None, run_id: str, name: str) -> Problem:
     return Problem(f"Run {name} failed", "" if reason is None else f"{reason.type}: {reason.message}", f"runs/{run_id}")
 
 
-def episodes_setting(address: str) -> str:
+def alerts_setting(address: str) -> str:
     """Return the name of the setting with a destination's known incidents. `address` is the `Destination.id`."""
     return f"incidents {address}"
 
@@ -68,4 +68,4 @@ def episodes_setting(address: str) -> str:
 def forget(transaction: Transaction, address: str) -> None:
     """Delete the record of the incidents that a destination knows. `address` is the `Destination.id`."""
     # Old releases only: up to 0.3.0, the setting was called "problems <address>".
-    transaction.execute_many("forget_setting", [(episodes_setting(address),), (f"problems {address}",)])
+    transaction.execute_many("forget_setting", [(alerts_setting(address),), (f"problems {address}",)])
