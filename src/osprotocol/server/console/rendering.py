@@ -1,4 +1,9 @@
-"""Pages from templates: the one Jinja environment, its filters, and what every page needs around its content."""
+"""Renders the console's pages from the Jinja templates in ``templates/``.
+
+Routes call `render`, which adds the variables that every page needs, such as the signed-in user and the count of their
+inbox. The filters and global functions of all templates are registered on `environment`. Templates use them by name, so
+search ``templates/`` before renaming one.
+"""
 
 from __future__ import annotations
 
@@ -58,8 +63,12 @@ NAVIGATION = (
     ("/schedules", "Schedules", "s"),
     ("/workers", "Workers", "o"),
 )
-"""Address, word, and the key that follows g. Each needs `Permission.READ`. Other pages are in the user menu."""
+"""The main menu. Each item has a path, a label, and the key that opens the page when it is pressed after ``g``.
+
+All of these pages need `Permission.READ`. Other pages are in the user menu.
+"""
 _SECTIONS = {"": "/today", "requests": "/inbox"}
+"""The menu item to highlight, by the first segment of the path, for pages that are not below their item's path."""
 NOTICES = {
     "paused": "Paused. Running steps finish, and nothing new starts.",
     "paused-unconfirmed": "Paused, but its workers are missing, too old or slow to confirm. Check them under Workers.",
@@ -74,36 +83,39 @@ NOTICES = {
     "saved": "Saved.",
     "revoked": "Token revoked.",
 }
-"""What a page may say after a redirect: ``?done=paused``. The words come from here, never from the address."""
+"""The confirmations that a page can show after a redirect, by the value of the parameter, as in ``?done=paused``.
+
+The URL holds only the key, so a crafted link cannot put its own text on a page.
+"""
 
 _THEMES = ("light", "dark")
 THEME_COOKIE = "osp_theme"
 
 
 class Given(dict[str, Any]):
-    """What an address or a form gave; what it did not give is "" in a template."""
+    """The values of a query string or a form. A missing key reads as "", where a template would otherwise raise."""
 
     def __missing__(self, key: str) -> str:
         return ""
 
 
 def now(request: Request) -> datetime:
-    """The time of rendering, by the clock of the runs."""
+    """Return the current time by the engine's clock, which also stamps the runs."""
     return to_datetime(authenticator_of(request).clock.now())
 
 
 def json_text(value: Any) -> str:
-    """A value as people read it: indented JSON, text in its own characters."""
+    """Return a value as indented JSON for people to read, without escaping non-ASCII characters."""
     return json.dumps(value.to_wire() if isinstance(value, Wire) else value, ensure_ascii=False, indent=2)
 
 
 def as_text(value: Any) -> str:
-    """Text as it is, anything else as JSON in one line; escaped afterwards, as all text is."""
+    """Return a string unchanged, and any other value as one line of JSON. Jinja escapes the result for HTML."""
     return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
 
 
 def iso(moment: datetime) -> str:
-    """ISO 8601 in UTC with milliseconds."""
+    """Format an instant as ISO 8601, in UTC and with milliseconds."""
     return to_iso(from_datetime(moment))
 
 
@@ -175,30 +187,33 @@ async def render(
     headers: Mapping[str, str] | None = None,
     **values: Any,
 ) -> HTMLResponse:
-    """A page for whoever is signed in.
+    """Render a template as a response, with the variables that every page has.
 
-    With ``?fragment=`` in the address the page comes without its surroundings: the script exchanges its parts then.
+    If the URL has the parameter ``fragment``, the page is rendered without the surrounding layout. The console's
+    JavaScript requests that to update an open page in place.
 
     Args:
-        request: what was asked.
-        template: name of a file in ``templates/``.
-        status: of the answer.
-        headers: more headers of the answer.
-        values: for the template, besides those that every page has.
+        request: the HTTP request.
+        template: the name of a file in ``templates/``.
+        status: the response's status code.
+        headers: additional headers of the response.
+        values: the template's own variables, which override the common ones.
     """
     principal: Principal | None = getattr(request.state, "principal", None)
+    # A user who came by an answer link may see only that request, and gets the layout of someone who is not signed in.
     if principal is not None and principal.request is not None:
-        principal = None  # came by a link in a message, and is not signed in
-    part = request.url.path.split("/")[1]
+        principal = None
+    first_segment = request.url.path.split("/")[1]
     theme = request.cookies.get(THEME_COOKIE)
-    fully = principal is None or sees_redacted(principal)
-    page = {
+    redacts_fully = principal is None or sees_redacted(principal)
+    context = {
         "request": request,
         "principal": principal,
-        # Of steps, events, logs and errors nobody sees tokens; of inputs and results only those who do more than look.
-        "redacted": lambda value: redact(value, fully=fully),
-        "shown": lambda value: redact(value, fully=True) if fully else value,
-        "section": _SECTIONS.get(part, f"/{part}"),
+        # `redacted` hides tokens from everyone, and is for steps, events, logs and errors. `shown` is for inputs and
+        # results, which are redacted only for viewers and for people who are not signed in.
+        "redacted": lambda value: redact(value, fully=redacts_fully),
+        "shown": lambda value: redact(value, fully=True) if redacts_fully else value,
+        "section": _SECTIONS.get(first_segment, f"/{first_segment}"),
         "theme": theme if theme in _THEMES else None,
         "now": now(request),
         "fragment": "fragment" in request.query_params,
@@ -211,31 +226,37 @@ async def render(
     }
     if principal is not None:
         state = ScopedState(request)
-        page["inbox_count"], page["inbox_text"] = await eligibility.count(state)
-        # Where the live stream has to begin so that a page that is rendered now misses nothing.
-        page["cursor"] = await state.hub.newest_cursor()
-    return HTMLResponse(environment.get_template(template).render(page), status, headers)
+        context["inbox_count"], context["inbox_text"] = await eligibility.count(state)
+        # The page's stream of live updates starts at this cursor, so that it also gets the changes made before it
+        # connects.
+        context["cursor"] = await state.hub.newest_cursor()
+    return HTMLResponse(environment.get_template(template).render(context), status, headers)
 
 
 def notice_of(done: str, run: RunSnapshot | None = None) -> str | None:
-    """What to say of what was done; of a cancel, as its run stands now."""
-    is_over = run is not None and run.status is RunStatus.CANCELLED
-    return NOTICES.get("cancelled" if done == "cancelling" and is_over else done)
+    """Return the confirmation for a key of `NOTICES`; None if the key is unknown.
+
+    If `run` has finished cancelling in the meantime, "cancelling" becomes "cancelled".
+    """
+    is_cancelled = run is not None and run.status is RunStatus.CANCELLED
+    return NOTICES.get("cancelled" if done == "cancelling" and is_cancelled else done)
 
 
 async def error_page(request: Request, error: OSProtocolError) -> HTMLResponse:
-    """What a browser shows for an error that a page could not handle; with the navigation of whoever is signed in."""
+    """Render the page for an error that a route did not handle, with the navigation if a user is signed in."""
+    # The error may have been raised before the request was authenticated.
     if getattr(request.state, "principal", None) is None:
         request.state.principal = await authenticator_of(request).current_principal(request)
     return await render(request, "error.html", status=error.http_status, trouble=error_page_of(error, request.url.path))
 
 
 def plain_error_page(request: Request, title: str, text: str, status: int = 503) -> HTMLResponse:
-    """An error page that needs no database, and so has no navigation."""
-    theme, ways = request.cookies.get(THEME_COOKIE), [("", "Try again")] if request.method == "GET" else []
-    page = environment.get_template("error.html").render(
+    """Render an error page without reading the database, and therefore without the navigation."""
+    # A link is a URL and a label. The empty URL reloads the page, which can repeat only a GET.
+    theme, retry_links = request.cookies.get(THEME_COOKIE), [("", "Try again")] if request.method == "GET" else []
+    html = environment.get_template("error.html").render(
         dict.fromkeys(("principal", "fragment", "notice", "inbox_count")),
         theme=theme if theme in _THEMES else None,
-        trouble={"title": title, "text": text, "code": status, "ways": [*ways, ("/today", "Today")]},
+        trouble={"title": title, "text": text, "code": status, "ways": [*retry_links, ("/today", "Today")]},
     )
-    return HTMLResponse(page, status)
+    return HTMLResponse(html, status)

@@ -1,4 +1,8 @@
-"""Addresses of pages: routers, filters, numbers and links."""
+"""What the routes of all pages share: their router, the reading of query parameters, links and redirects.
+
+The console keeps the state of a page in its URL, so that everything works without JavaScript. That includes the filters
+of a list, the cursor of its current page, and which *sheet* (a modal dialog) is open.
+"""
 
 from __future__ import annotations
 
@@ -13,48 +17,60 @@ from osprotocol.server.console.language import note_language
 from osprotocol.server.http.prefix import url
 
 _OURS = ("fragment", "done", "sheet")
-"""What every page's address may have."""
+"""The query parameters that any page may have, and that are not filters.
+
+``fragment`` requests the page without its layout, ``done`` selects a confirmation to show, and ``sheet`` opens a
+dialog.
+"""
 
 
 def page_router() -> APIRouter:
-    """A router for pages; they are no part of the API's description."""
+    """Return a router for HTML pages, which are left out of the OpenAPI document.
+
+    Before each route, FastAPI calls `note_language`, which records the reader's decimal mark for formatting numbers.
+    """
     return APIRouter(
         include_in_schema=False, default_response_class=HTMLResponse, dependencies=[Depends(note_language)]
     )
 
 
-def check_filters(request: Request, known: Collection[str]) -> None:
-    """Refuse an address that asks for a filter that its page does not have; it would filter nothing.
+def check_filters(request: Request, filter_names: Collection[str]) -> None:
+    """Reject a query parameter that is not one of the page's filters, because it would silently filter nothing.
 
     Raises:
-        InvalidOptionError: with its name, and those that there are.
+        InvalidOptionError: a parameter is unknown. The message lists the valid filters.
     """
     for name in request.query_params:
-        if name not in known and name not in _OURS:
-            raise InvalidOptionError(name[:40], f"is not a known filter; use {', '.join(known)}")
+        if name not in filter_names and name not in _OURS:
+            raise InvalidOptionError(name[:40], f"is not a known filter; use {', '.join(filter_names)}")
 
 
 def number_in(request: Request, name: str) -> int | None:
-    """A number of the address; None without one, and for what is none."""
+    """Return a query parameter as a non-negative integer; None if it is missing, malformed or over 15 digits long."""
     text = request.query_params.get(name, "")
     return int(text) if text.isascii() and text.isdecimal() and len(text) < 16 else None
 
 
 def linker(request: Request) -> Callable[..., str]:
-    """Makes addresses of the page with some parameters changed or, as None, left out.
+    """Return the function ``link`` of the templates, which builds the current query string with some changes.
 
-    A list begins anew then, except below a sheet: ``link(sheet="cancel")`` is the same page with that sheet open.
+    ``link(status="failed")`` sets a parameter, and ``link(status=None)`` removes it. Either drops ``cursor``, so a list
+    starts again at its first page. ``link(sheet="cancel")`` keeps the cursor: it is the same page with that dialog
+    open. The parameters in `_OURS` are never carried over.
     """
 
     def link(**changes: object) -> str:
-        asked = request.query_params.multi_items()
-        left_out = {*_OURS, *changes} | (set() if "sheet" in changes else {"cursor"})
-        kept = [(name, value) for name, value in asked if value and name not in left_out]
-        return f"?{urlencode([*kept, *((name, value) for name, value in changes.items() if value)])}"
+        current = request.query_params.multi_items()
+        dropped_names = {*_OURS, *changes} | (set() if "sheet" in changes else {"cursor"})
+        retained = [(name, value) for name, value in current if value and name not in dropped_names]
+        return f"?{urlencode([*retained, *((name, value) for name, value in changes.items() if value)])}"
 
     return link
 
 
 def see(path: str) -> RedirectResponse:
-    """Answer a form: the browser gets the page there, and loading it again sends nothing again."""
+    """Return a 303 redirect, the response to a submitted form. Reloading the target does not submit the form again.
+
+    Pass a path without the prefix under which the console is served; it is added here.
+    """
     return RedirectResponse(url(path), 303)

@@ -1,4 +1,9 @@
-"""Which runs an address means: the filters of the list of runs, for all that lists, counts or changes them. Pure."""
+"""Converts the query string of the list of runs into the engine's `Filter`, and builds such query strings. Pure.
+
+Listing, counting and bulk actions all use this module, so they agree on which runs a URL selects. An example is
+``?status=failed&workflow=billing&ended=24h``. Times are either relative periods, which are the keys of `PERIODS`, or
+absolute bounds such as ``endedAfter``.
+"""
 
 from __future__ import annotations
 
@@ -20,11 +25,12 @@ from osprotocol.server.query_parameters import check_one_workflow
 
 
 class Period(NamedTuple):
-    """A length of time up to now.
+    """A span of time that ends now.
 
     Attributes:
-        columns: in which a chart shows it.
-        words: for ``in the last …``.
+        length: how far back the period reaches.
+        columns: the number of columns in a chart of the period.
+        words: the text that completes "in the last ...".
     """
 
     length: timedelta
@@ -39,8 +45,9 @@ PERIODS = {
     "30d": Period(timedelta(days=30), 60, "30 days"),
 }
 _BOUNDS = ("startedAfter", "startedBefore", "endedAfter", "endedBefore")
+"""The parameters that hold an instant. `settled` relies on this order."""
 TIMES = ("since", "ended", *_BOUNDS)
-"""`since` is the period in which the runs started, `ended` the one in which they ended."""
+"""The parameters about time. ``since`` is the period in which runs started, and ``ended`` that in which they ended."""
 FIELDS = (
     "status",
     "workflow",
@@ -54,83 +61,112 @@ FIELDS = (
     "retrying",
     *TIMES,
 )
+"""All query parameters that filter runs.
+
+``children`` and ``continued`` are flags that include runs which are hidden by default, and ``retrying`` is a flag that
+selects only retrying runs. Any non-empty value sets a flag; links write ``children=too``.
+"""
 _UNSUCCESSFUL = frozenset((RunStatus.FAILED, RunStatus.CANCELLED))
 _SHORTEST = timedelta(milliseconds=1)
 
 
-def selected(asked: QueryParams, now: datetime) -> Filter:
-    """The filter that an address asks for.
+def selected(query: QueryParams, now: datetime) -> Filter:
+    """Return the filter that a query string describes.
 
-    Child runs are left out unless it asks for them, for a text or for the children of a run. So are failed and
-    cancelled runs that another run continues, if it asks for no others.
+    Two kinds of runs are hidden by default:
+
+    - Child runs, unless the query has ``children``, ``retrying`` or ``parent``, or searches text or arguments.
+    - Runs that have a successor, such as a retry, if the query selects only failed or cancelled runs. ``continued``
+      includes them.
 
     Raises:
-        InvalidOptionError: a part of it makes no sense.
+        InvalidOptionError: a parameter has an invalid value.
     """
-    check_one_workflow(asked)
-    given = {name: asked.get(name, "").strip() for name in FIELDS}
-    found = filter_of(
-        [one for one in asked.getlist("status") if one] or None,
-        given["workflow"] or None,
-        [one for one in asked.getlist("label") if one.strip()] or None,  # spaces are part of a label
-        _searched(given["text"]),
-        parent=given["parent"] or None,
-        failure=given["failure"] or None,
-        arguments=given["arguments"] or None,
+    check_one_workflow(query)
+    text_by_name = {name: query.get(name, "").strip() for name in FIELDS}
+    run_filter = filter_of(
+        [status for status in query.getlist("status") if status] or None,
+        text_by_name["workflow"] or None,
+        [label for label in query.getlist("label") if label.strip()] or None,  # spaces are part of a label
+        _searched(text_by_name["text"]),
+        parent=text_by_name["parent"] or None,
+        failure=text_by_name["failure"] or None,
+        arguments=text_by_name["arguments"] or None,
     )
-    is_unsuccessful = found.failure is not None or (bool(found.status) and _UNSUCCESSFUL.issuperset(found.status))
+    selects_only_unsuccessful = run_filter.failure is not None or (
+        bool(run_filter.status) and _UNSUCCESSFUL.issuperset(run_filter.status)
+    )
+    # For `children` and `continued`, False excludes such runs and None includes them. `_bounded` limits a search of
+    # arguments to the last 24 hours, unless the query has a time of its own.
     return replace(
-        found,
-        started_after=_moment("startedAfter", given) or _beginning("since", given, now),
-        started_before=_moment("startedBefore", given),
-        ended_after=_moment("endedAfter", given) or _beginning("ended", given, now),
-        ended_before=_moment("endedBefore", given),
+        run_filter,
+        started_after=_moment("startedAfter", text_by_name) or _beginning("since", text_by_name, now),
+        started_before=_moment("startedBefore", text_by_name),
+        ended_after=_moment("endedAfter", text_by_name) or _beginning("ended", text_by_name, now),
+        ended_before=_moment("endedBefore", text_by_name),
         children=None
-        if given["children"] or given["retrying"] or found.text or found.arguments or found.parent_id
+        if text_by_name["children"]
+        or text_by_name["retrying"]
+        or run_filter.text
+        or run_filter.arguments
+        or run_filter.parent_id
         else False,
-        retrying=bool(given["retrying"]),
-        continued=False if is_unsuccessful and not given["continued"] else None,
+        retrying=bool(text_by_name["retrying"]),
+        continued=False if selects_only_unsuccessful and not text_by_name["continued"] else None,
     )._bounded(now)
 
 
-def settled(asked: QueryParams, now: datetime, *, ended: bool) -> str:
-    """The address of the runs that another one means now: periods become instants, and later runs are left out.
+def settled(query: QueryParams, now: datetime, *, ended: bool) -> str:
+    """Return a query string that is pinned to the present: periods become instants, and later runs are excluded.
+
+    A bulk action uses this so that it does not reach runs that start or end while it is under way.
 
     Args:
-        asked: the other one.
-        now: which time it is.
-        ended: whether runs are meant that ended until now, not those that started.
+        query: the query string to pin.
+        now: the current time.
+        ended: whether to exclude the runs that end after `now`, instead of those that start after it.
     """
-    chosen = selected(asked, now)
-    instants = (chosen.started_after, chosen.started_before, chosen.ended_after, chosen.ended_before)
+    run_filter = selected(query, now)
+    instants = (run_filter.started_after, run_filter.started_before, run_filter.ended_after, run_filter.ended_before)
     bounds = dict(zip(_BOUNDS, instants, strict=True))
-    last = "endedBefore" if ended else "startedBefore"
-    bounds[last] = bounds[last] or now + _SHORTEST
-    kept = [(name, value) for name, value in asked.multi_items() if value and name in FIELDS and name not in TIMES]
-    return urlencode([*kept, *((name, written(moment)) for name, moment in bounds.items() if moment is not None)])
+    upper_bound = "endedBefore" if ended else "startedBefore"
+    # Instants in URLs have only milliseconds. Adding one keeps the runs of the current millisecond in the selection.
+    bounds[upper_bound] = bounds[upper_bound] or now + _SHORTEST
+    other_filters = [
+        (name, value) for name, value in query.multi_items() if value and name in FIELDS and name not in TIMES
+    ]
+    return urlencode(
+        [*other_filters, *((name, written(moment)) for name, moment in bounds.items() if moment is not None)]
+    )
 
 
-def without(asked: QueryParams) -> Callable[[str, str], str]:
-    """Makes addresses like this one without one of its filters, also where it has several of a name."""
+def without(query: QueryParams) -> Callable[[str, str], str]:
+    """Return a function that builds the query string without one filter, given by its name and value.
+
+    The value is needed because ``status`` and ``label`` may occur several times.
+    """
 
     def address(name: str, value: str) -> str:
-        kept = [pair for pair in asked.multi_items() if pair != (name, value) and pair[0] in FIELDS and pair[1]]
-        return f"?{urlencode(kept)}"
+        other_filters = [
+            pair for pair in query.multi_items() if pair != (name, value) and pair[0] in FIELDS and pair[1]
+        ]
+        return f"?{urlencode(other_filters)}"
 
     return address
 
 
 def written(moment: datetime) -> str:
-    """An instant in an address."""
+    """Format an instant for a query parameter, as ISO 8601 in UTC."""
     return to_iso(from_datetime(moment))
 
 
-def _beginning(name: str, given: dict[str, str], now: datetime) -> datetime | None:
-    if (name, given[name]) == ("since", "ever"):
+def _beginning(name: str, text_by_name: dict[str, str], now: datetime) -> datetime | None:
+    """Return the start of the period that a parameter names; None if it is empty. ``since=ever`` starts in 1970."""
+    if (name, text_by_name[name]) == ("since", "ever"):
         return to_datetime(0)
-    if given[name] and given[name] not in PERIODS:
+    if text_by_name[name] and text_by_name[name] not in PERIODS:
         raise InvalidOptionError(name, f"must be one of {', '.join(PERIODS)}")
-    return now - PERIODS[given[name]].length if given[name] else None
+    return now - PERIODS[text_by_name[name]].length if text_by_name[name] else None
 
 
 def _searched(text: str) -> str | None:
@@ -138,14 +174,15 @@ def _searched(text: str) -> str | None:
     return id_ending(typed_id(text)) or text or None
 
 
-def _moment(name: str, given: dict[str, str]) -> datetime | None:
-    if not given[name]:
+def _moment(name: str, text_by_name: dict[str, str]) -> datetime | None:
+    """Parse a parameter as an ISO 8601 instant with a time zone; return None if it is empty."""
+    if not text_by_name[name]:
         return None
     try:
-        moment = datetime.fromisoformat(given[name])
+        moment = datetime.fromisoformat(text_by_name[name])
     except ValueError:
         raise InvalidOptionError(
-            name, f"{given[name][:40]!r} is not valid; use a time such as 2026-11-01T12:00:00Z"
+            name, f"{text_by_name[name][:40]!r} is not valid; use a time such as 2026-11-01T12:00:00Z"
         ) from None
     if moment.tzinfo is None:
         raise InvalidOptionError(name, "needs a time zone, for example Z at the end")

@@ -1,6 +1,8 @@
-"""The files that browsers load. Their address holds a hash of all of them, so that a browser may keep them for ever.
+"""Serves the console's stylesheets, scripts and icons, its web app manifest and its service worker.
 
-They are in one folder there, as here: a module imports another by its plain name.
+The files in ``static/`` are read once, on import, and served as ``/static/HASH/NAME``. The hash covers all of them, so
+browsers may cache them forever: any change gives every file a new URL. Because they share one directory, a JavaScript
+module can import another by its plain name, without a build step.
 """
 
 from __future__ import annotations
@@ -24,21 +26,21 @@ _MARK = hashlib.sha256(repr(_FILES).encode()).hexdigest()[:16]
 _HEADERS = {"ETag": f'"{_MARK}"', "Cache-Control": "public, max-age=31536000, immutable"}
 
 _CANVAS = "#f7f8f9"
-"""The token of that name: a manifest cannot read stylesheets."""
+"""The color ``--canvas`` of ``static/tokens.css``, repeated because a web app manifest cannot read stylesheets."""
 
 router = APIRouter(include_in_schema=False)
 MANIFEST = {
     f"{_MARK}/{name}": Response(content, headers=_HEADERS, media_type=_TYPES[Path(name).suffix])
     for name, content in _FILES.items()
 }
-"""Every file that ``/static/`` gives, by the rest of its address. There is no other."""
+"""The response for each static file, by the path after ``/static/``. Requests never reach the file system."""
 
 
 def static_url(name: str) -> str:
-    """The address of a file.
+    """Return the URL of a file in ``static/``.
 
     Raises:
-        KeyError: there is none of that name.
+        KeyError: there is no such file.
     """
     if name not in _FILES:
         raise KeyError(name)
@@ -48,22 +50,22 @@ def static_url(name: str) -> str:
 @router.get("/static/{mark}/{name}", dependencies=[allow(Permission.PUBLIC)])
 async def static_file(mark: str, name: str, asked: Request) -> Response:
     """One of the files that pages load."""
-    file = MANIFEST.get(f"{mark}/{name}")
-    if file is None:
+    response = MANIFEST.get(f"{mark}/{name}")
+    if response is None:
         return Response("no such file\n", 404, media_type="text/plain")
-    is_known = asked.headers.get("if-none-match") == file.headers["etag"]
-    return Response(status_code=304, headers=file.headers) if is_known else file
+    is_cached = asked.headers.get("if-none-match") == response.headers["etag"]
+    return Response(status_code=304, headers=response.headers) if is_cached else response
 
 
 @router.get("/app.webmanifest", dependencies=[allow(Permission.PUBLIC)])
 async def manifest() -> Response:
-    """What a phone needs to know to install the console as an app. It opens with the inbox."""
+    """Serve the web app manifest, with which a phone installs the console as an app that opens at the inbox."""
     icons = [
         {"src": static_url(f"icon-{size}.png"), "sizes": f"{size}x{size}", "type": "image/png", "purpose": purpose}
         for size in (192, 512)
         for purpose in ("any", "maskable")
     ]
-    told = {
+    web_manifest = {
         "id": url("/"),
         "name": "osprotocol",
         "short_name": "osprotocol",
@@ -74,10 +76,13 @@ async def manifest() -> Response:
         "theme_color": _CANVAS,
         "icons": icons,
     }
-    return JSONResponse(told, media_type="application/manifest+json")
+    return JSONResponse(web_manifest, media_type="application/manifest+json")
 
 
 @router.get("/worker.js", dependencies=[allow(Permission.PUBLIC)])
 async def worker() -> Response:
-    """What shows notifications while no page is open. A browser lets it serve only what is below its address."""
+    """Serve the service worker, which shows push notifications while no page is open.
+
+    It is not under ``/static/``, because a browser limits a service worker to the pages below its own directory.
+    """
     return Response(_FILES["worker.js"], media_type=_TYPES[".js"])

@@ -1,4 +1,9 @@
-"""Forms that start a run: a double click or a resubmission leads to the run that the first submission started."""
+"""Makes the forms that start a run idempotent, so that a double click or a resubmission starts no second run.
+
+The page puts a random nonce into the form. The nonce becomes part of an idempotency key, which the engine stores in the
+same commit as the new run. A repeated submission is then answered with the run that the first submission started. The
+start form of a workflow and the *Run now* button of a schedule use this.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +21,9 @@ class Submission:
     """One submission of a form that starts a run.
 
     Args:
-        nonce: the secret that the page put into the form. Without a valid one, each submission starts a run.
+        state: the server's state, scoped to the user who submitted the form.
+        nonce: the random text that the page put into the form. If it is missing or malformed, each submission starts a
+            run.
         subject: what the form starts. The same nonce with another subject starts another run.
     """
 
@@ -25,13 +32,15 @@ class Submission:
         self._key = f"{state.principal.name} form {nonce} {subject}" if _NONCE.fullmatch(nonce) else None
 
     async def earlier_run(self) -> str | None:
-        """Return the id of the run that this form has started already; None if it has not."""
+        """Return the id of the run that an earlier submission of this form started; None if there is none."""
         response = None if self._key is None else await self._state.services.idempotency.find_response(self._key)
         return None if response is None else response.run
 
     async def start_once(self, start: Callable[[], Awaitable[str]]) -> str:
-        """Call `start` as the user, and return the id of its run, or that of the `earlier_run`."""
+        """Call `start` on behalf of the user and return the new run's id, or the earlier run's id for a duplicate."""
         try:
+            # The engine raises `DuplicateRequestError` for a second change under the same `reply_key`. No digest of the
+            # request is needed, because the subject is part of the key.
             with acting_as(self._state.principal, reply_key=self._key, reply_digest=""):
                 return await start()
         except DuplicateRequestError:

@@ -1,4 +1,9 @@
-"""Where a signed-in user confirms to own a Slack account, with the link that Slack showed to that account."""
+"""The page on which a signed-in user confirms that a Slack account is their own.
+
+Votes from Slack count for a user only after this confirmation. Slack shows the account a link to this page, with two
+parameters: ``member`` is the account's id in Slack, and ``proof`` is a code that is valid only for that account and
+that user. Opening the link shows a form, and submitting the form confirms the account.
+"""
 
 from __future__ import annotations
 
@@ -24,9 +29,10 @@ PATH = "/settings/slack"
 async def slack_page(
     request: Request, state: RequestState, principal: AnyUser, member: str = "", proof: str = ""
 ) -> HTMLResponse:
-    """Ask whether the account is the user's own. Showing it changes nothing.
+    """Ask the user to confirm that the Slack account is their own. Showing the page changes nothing.
 
-    Unlike a ``code``, the `proof` stays in the address through a sign-in. It opens nothing without one.
+    The parameter is named `proof` because a parameter named ``code`` is dropped from the URL on the way through the
+    sign-in page. Keeping the proof there is safe, because it is useless without the user's session.
     """
     _check_session(principal)
     is_valid = await state.services.slack_accounts.is_valid_code(principal.name, member, proof)
@@ -35,7 +41,7 @@ async def slack_page(
 
 @router.post(PATH)
 async def confirm_slack(request: Request, state: RequestState, principal: AnyUser) -> HTMLResponse:
-    """Let the account vote for the user from now on."""
+    """Let the Slack account vote for the user from now on, if the submitted proof is valid."""
     _check_session(principal)
     form = await request.form(max_files=0)
     member, proof = str(form.get("member", "")), str(form.get("proof", ""))
@@ -45,10 +51,12 @@ async def confirm_slack(request: Request, state: RequestState, principal: AnyUse
 
 
 def _check_session(principal: Principal) -> None:
+    """Raise `NotPermittedError` unless the user is signed in with a browser. An API token is not enough."""
     if principal.session is None:
         raise NotPermittedError(principal.name, "confirm a Slack account with a token", "sign in with a browser")
 
 
 async def _page(request: Request, state: str, member: str, proof: str = "") -> HTMLResponse:
+    """Render the page in one of three states: ``asking``, ``confirmed`` or ``invalid``."""
     status = 400 if state == "invalid" else 200
     return await render(request, "slack.html", status=status, state=state, member=member, proof=proof)

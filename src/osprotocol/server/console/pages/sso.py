@@ -1,4 +1,9 @@
-"""Signing in with the account of one's company: the way to the provider, and back."""
+"""The two routes of single sign-on, by which people sign in with their company's account (OpenID Connect).
+
+`leave` redirects the browser to the identity provider. The provider redirects it to `come_back`, which verifies the
+response and opens a session. A *visit* is one such round trip. Its state, including the path to continue at afterwards,
+is kept in a cookie (``server/sso/visit.py``). The protocol itself is in ``server/sso/provider.py``.
+"""
 
 from __future__ import annotations
 
@@ -25,43 +30,54 @@ _log = logging.getLogger("osprotocol.server")
 
 @router.get("/sign-in/sso", dependencies=[allow(Permission.PUBLIC)])
 async def leave(request: Request) -> Response:
-    """Send the browser to the provider. Reached by a link: a form could not lead to another site."""
+    """Redirect the browser to the identity provider. ``?next=`` is the path to continue at after signing in.
+
+    This is a GET route behind a link, because the console's forms may not lead to another site.
+    """
     return await _begin_visit(request, _provider(request), local_path(request.query_params.get("next")))
 
 
-async def _begin_visit(request: Request, provider: Provider, there: str, dropped: int = 0) -> Response:
+async def _begin_visit(request: Request, provider: Provider, next_path: str, dropped_scopes: int = 0) -> Response:
+    """Return a redirect to the provider that sets the visit's cookie, or the sign-in page if the provider fails.
+
+    `dropped_scopes` is how many optional OAuth scopes to leave out, because the provider has rejected earlier visits.
+    """
     visits = authenticator_of(request).company.visits
-    visit = visits.begin(there, dropped)
+    visit = visits.begin(next_path, dropped_scopes)
     try:
         response = see(await provider.way(visit))
     except EngineError as error:
-        return await _refuse(request, there, error)
+        return await _refuse(request, next_path, error)
     visits.keep(visit, response)
     return response
 
 
 @router.get(BACK, dependencies=[allow(Permission.PUBLIC)])
 async def come_back(request: Request, state: RequestState) -> Response:
-    """Sign in whom the provider names."""
+    """Handle the provider's callback: sign in the user whose account it confirms, or show why that failed."""
     provider, authenticator = _provider(request), authenticator_of(request)
     visit = authenticator.company.visits.find(request)
     if visit is None:
         return await sign_in_page(request, "/", problem=_NO_VISIT, status=401)
-    there = local_path(visit.there)
+    next_path = local_path(visit.there)
     try:
         account = await provider.account(visit, request.query_params)
-        response = await enter(request, state, account, there, "sso")
+        response = await enter(request, state, account, next_path, "sso")
     except ScopeRejectedError:
-        # Not remembered for others: anybody can come back with this error, and could take their groups away.
-        return await _begin_visit(request, provider, there, visit.dropped + 1)
+        # Try again with one scope fewer. The count is kept only in this browser's cookie: anyone can fake this error,
+        # and could otherwise stop the server from reading the groups of other users.
+        return await _begin_visit(request, provider, next_path, visit.dropped + 1)
     except OSProtocolError as error:
-        response = await _refuse(request, there, error)
+        response = await _refuse(request, next_path, error)
     authenticator.company.visits.end(response)
     return response
 
 
 def _provider(request: Request) -> Provider:
-    """The provider, which is asked so many times by one address and no more."""
+    """Return the identity provider, and count the request against the rate limit of the client's IP address.
+
+    The response is a 404 if no provider is configured.
+    """
     authenticator = authenticator_of(request)
     if authenticator.company.provider is None:
         raise HTTPException(404)
@@ -69,7 +85,7 @@ def _provider(request: Request) -> Provider:
     return authenticator.company.provider
 
 
-async def _refuse(request: Request, there: str, error: OSProtocolError) -> Response:
-    """The sign-in page, with the reason; the other ways to sign in still work."""
+async def _refuse(request: Request, next_path: str, error: OSProtocolError) -> Response:
+    """Log the error and show it on the sign-in page, where the other ways to sign in still work."""
     _log.warning("sign-in with a company account: %s", error)
-    return await sign_in_page(request, there, problem=f"{error}.", status=error.http_status)
+    return await sign_in_page(request, next_path, problem=f"{error}.", status=error.http_status)

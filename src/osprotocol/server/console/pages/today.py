@@ -1,4 +1,9 @@
-"""Today: what needs somebody, why runs failed and how to retry them, and what waits for people."""
+"""The Today page, which is the console's dashboard and its start page.
+
+It shows the current incidents, a chart of the runs that ended, the most frequent reasons for failures with buttons to
+retry those runs, and the open requests to people. This module reads the data for ``today.html``. The sentences at the
+top of the page come from ``summaries/overview.py``.
+"""
 
 from __future__ import annotations
 
@@ -32,6 +37,7 @@ router = page_router()
 
 Reader = Annotated[Principal, allow(Permission.READ)]
 _CHOICES = ("24h", "7d")
+"""The keys of `PERIODS` that the page offers. The first is the default."""
 _REASONS = 6
 _REQUESTS = 6
 _SPARK_PX = 20
@@ -39,12 +45,15 @@ _SPARK_PX = 20
 
 @dataclass(frozen=True, slots=True)
 class Reason:
-    """Runs that failed for one reason.
+    """A row in the list of failures: the runs that failed for the same reason.
 
     Attributes:
-        matching: the address of exactly these runs.
-        titles: some of them, the last ones, for the question before they are retried.
-        rejected: how many of those the engine would not retry.
+        failure: the engine's statistics on these runs.
+        text: the error, shortened to its cause.
+        when: a sparkline of when the runs failed.
+        matching: the query string that selects exactly these runs. The retry form posts it to ``/runs/bulk``.
+        titles: the latest of the runs, which the dialog lists before a retry; empty if the user may not retry runs.
+        rejected: how many of the runs in `titles` the engine would not retry.
     """
 
     failure: Failure
@@ -57,7 +66,7 @@ class Reason:
 
 @router.get("/")
 async def first_page(request: Request, state: RequestState, principal: Reader) -> Response:
-    """Where people begin: with the inbox if all that they do is approve."""
+    """Show the Today page, or redirect to the inbox if the user answers requests but manages no runs or users."""
     only_answers = principal.may(Permission.ANSWER) and not (
         principal.may(Permission.STEER) or principal.may(Permission.PEOPLE)
     )
@@ -66,19 +75,23 @@ async def first_page(request: Request, state: RequestState, principal: Reader) -
 
 @router.get("/today")
 async def today_page(request: Request, state: RequestState, principal: Reader) -> HTMLResponse:
-    """The last day, or the last week with ``?ended=7d``."""
-    choice = request.query_params.get("ended", "")
-    choice = choice if choice in _CHOICES else _CHOICES[0]
-    period, moment = PERIODS[choice], now(request)
-    chosen = Filter(ended_after=moment - period.length)
-    failures = await state.engine.failures(chosen, period.columns // 2)
-    histogram = await state.engine.histogram(chosen, period.columns)
-    failed = sum(one.failed for one in histogram.columns)
+    """Show the dashboard for the last 24 hours, or for the last week with ``?ended=7d``."""
+    period_key = request.query_params.get("ended", "")
+    period_key = period_key if period_key in _CHOICES else _CHOICES[0]
+    period, current_time = PERIODS[period_key], now(request)
+    run_filter = Filter(ended_after=current_time - period.length)
+    # The sparklines of the failures have half as many columns as the main chart.
+    failures = await state.engine.failures(run_filter, period.columns // 2)
+    histogram = await state.engine.histogram(run_filter, period.columns)
+    failed = sum(column.failed for column in histogram.columns)
     figures = await state.services.diagnostics.figures_beside(histogram, principal.workflows)
     incidents, queues, workers = await state.scoped.incidents()
+    # Read everyone's open requests (None) and, if the user may answer requests, also those that wait for this user.
     people = [None, principal.name] if principal.may(Permission.ANSWER) else [None]
-    (asked, asked_more), *own = await asyncio.gather(*(eligibility.oldest(state, person) for person in people))
-    mine = [request for requests, _ in own for request in requests]
+    (open_requests, has_more_requests), *own_results = await asyncio.gather(
+        *(eligibility.oldest(state, person) for person in people)
+    )
+    own_requests = [request for requests, _ in own_results for request in requests]
     overview = Overview(
         workers=workers,
         incidents=incidents,
@@ -87,10 +100,10 @@ async def today_page(request: Request, state: RequestState, principal: Reader) -
         ended=count_runs_in(histogram),
         failed=failed,
         same_cause=failures.items[0].runs if failures.items else 0,
-        open_requests=len(asked),
-        has_more_requests=asked_more,
-        mine=len(mine),
-        oldest=min((one.opened_at for one in asked), default=None),
+        open_requests=len(open_requests),
+        has_more_requests=has_more_requests,
+        mine=len(own_requests),
+        oldest=min((request.opened_at for request in open_requests), default=None),
         working=figures.in_progress,
     )
     may_steer = principal.may(Permission.STEER)
@@ -99,45 +112,54 @@ async def today_page(request: Request, state: RequestState, principal: Reader) -
         request,
         "today.html",
         overview=overview,
-        sentences=sentences(overview, moment),
+        sentences=sentences(overview, current_time),
         median_duration=figures.duration,
         median_wait=figures.wait,
-        choice=choice,
-        choices=[(one, PERIODS[one].words) for one in _CHOICES],
+        choice=period_key,
+        choices=[(key, PERIODS[key].words) for key in _CHOICES],
         picture=chart(columns_of(histogram, _address)),
         reasons=reasons,
         other_reasons=len(failures.items) - len(reasons),
-        asked=sorted(asked, key=eligibility.urgency)[:_REQUESTS],
-        mine={one.id for one in mine},
-        soon=moment + timedelta(hours=1),
+        asked=sorted(open_requests, key=eligibility.urgency)[:_REQUESTS],
+        mine={request.id for request in own_requests},
+        soon=current_time + timedelta(hours=1),
         may_steer=may_steer,
     )
 
 
 def _address(start: datetime, end: datetime) -> str:
+    """Return the URL of the list of the runs that ended between two instants."""
     return f"/runs?{urlencode({'endedAfter': written(start), 'endedBefore': written(end)})}"
 
 
 async def _reasons(state: ScopedState, failures: Failures) -> list[Reason]:
-    """Return the most frequent reasons. Whoever may retry also gets their last runs, and what prevents a retry."""
-    shown = failures.items[:_REASONS]
-    examples = (
-        [run_id for failure in shown for run_id in failure.run_ids] if state.principal.may(Permission.STEER) else []
+    """Return the rows for the most frequent reasons of failure.
+
+    If the user may retry runs, also read the latest runs of each reason, and check which of them cannot be retried.
+    """
+    top_failures = failures.items[:_REASONS]
+    example_run_ids = (
+        [run_id for failure in top_failures for run_id in failure.run_ids]
+        if state.principal.may(Permission.STEER)
+        else []
     )
-    run_by_id = await state.scoped.snapshots(examples)
+    run_by_id = await state.scoped.snapshots(example_run_ids)
     offers = await offers_for(state, list(run_by_id.values()))
-    rejected = {run_id for run_id, offer in offers.items() if "retry" not in offer.actions}
-    return [_reason(failure, failures, run_by_id, rejected) for failure in shown]
+    unretryable_ids = {run_id for run_id, offer in offers.items() if "retry" not in offer.actions}
+    return [_reason(failure, failures, run_by_id, unretryable_ids) for failure in top_failures]
 
 
-def _reason(failure: Failure, failures: Failures, run_by_id: dict[str, RunSnapshot], rejected: set[str]) -> Reason:
-    columns = [Column(failures.start, "", {"failed": number}) for number in failure.columns]
+def _reason(
+    failure: Failure, failures: Failures, run_by_id: dict[str, RunSnapshot], unretryable_ids: set[str]
+) -> Reason:
+    # A sparkline shows neither times nor links, so all columns get the same start and an empty URL.
+    columns = [Column(failures.start, "", {"failed": run_count}) for run_count in failure.columns]
     bounds = {"endedAfter": written(failures.start), "endedBefore": written(failures.end)}
     return Reason(
         failure,
         cause_in(error_line(failure.type, failure.message)),
         chart(columns, _SPARK_PX),
         urlencode({"failure": failure.id, **bounds}),
-        [run_by_id[one] for one in failure.run_ids if one in run_by_id],
-        len(rejected.intersection(failure.run_ids)),
+        [run_by_id[run_id] for run_id in failure.run_ids if run_id in run_by_id],
+        len(unretryable_ids.intersection(failure.run_ids)),
     )

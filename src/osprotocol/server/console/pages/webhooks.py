@@ -1,4 +1,9 @@
-"""Webhooks: which other systems are told what happens, what they did not accept, and switches for each."""
+"""The settings page for outgoing webhooks, by which the server notifies other systems of events.
+
+An admin can add, test, switch on or off, and remove a webhook, and rotate the secret that signs its messages. A new
+secret is shown only once, so a form that creates one is answered with the page itself instead of the usual redirect.
+The webhooks are stored by ``_services/webhooks/``.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +31,7 @@ PATH = "/settings/webhooks"
 
 @router.get(PATH)
 async def webhooks_page(request: Request, state: RequestState, principal: WebhookAdmin) -> HTMLResponse:
-    """All webhooks, and a form for a new one."""
+    """List all webhooks, with a form to add another."""
     return await _page(request, state)
 
 
@@ -36,25 +41,36 @@ async def _page(
     *,
     problem: OSProtocolError | None = None,
     values: dict[str, Any] | None = None,
-    secret: tuple[str, str] | None = None,
-    tested: tuple[str, WebhookTest] | None = None,
+    new_secret: tuple[str, str] | None = None,
+    test_result: tuple[str, WebhookTest] | None = None,
 ) -> HTMLResponse:
+    """Render the list of webhooks, with the outcome of the form that was just submitted, if any.
+
+    Args:
+        request: the HTTP request.
+        state: the server's state, scoped to the user.
+        problem: why the form to add a webhook was rejected.
+        values: what was typed into the rejected form; None for an empty form with the default events.
+        new_secret: the name of a webhook and the secret that was just created for it.
+        test_result: the name of a webhook and the result of the test message that was just sent to it.
+    """
     return await render(
         request,
         "webhooks.html",
         status=200 if problem is None else problem.http_status,
+        # The page may contain a secret, so the browser must not cache it.
         headers={"Cache-Control": "no-store"},
         webhooks=await state.services.webhooks.all(),
         problem=problem,
         values=Given(values or {"events": " ".join(DEFAULT_EVENTS)}),
-        secret=secret,
-        tested=tested,
+        secret=new_secret,
+        tested=test_result,
     )
 
 
 @router.post(PATH)
 async def add_webhook(request: Request, state: RequestState, principal: WebhookAdmin) -> Response:
-    """Add one, or change the one of that name; a new secret is on the page that answers, once."""
+    """Add a webhook, or update the webhook with the same name. If that creates a secret, show the secret."""
     form = await request.form(max_files=0)
     values = {name: str(form.get(name, "")).strip() for name in ("name", "url", "events")}
     try:
@@ -64,22 +80,26 @@ async def add_webhook(request: Request, state: RequestState, principal: WebhookA
             )
     except OSProtocolError as error:
         return await _page(request, state, problem=error, values=values)
-    return see(f"{PATH}?done=saved") if secret is None else await _page(request, state, secret=(values["name"], secret))
+    return (
+        see(f"{PATH}?done=saved")
+        if secret is None
+        else await _page(request, state, new_secret=(values["name"], secret))
+    )
 
 
 @router.post(PATH + "/{name}/{action}")
 async def change_webhook(
     name: str, action: str, request: Request, state: RequestState, principal: WebhookAdmin
 ) -> Response:
-    """What a button asks for."""
+    """Perform the action of a webhook's button: ``test``, ``rotate``, ``on``, ``off`` or ``remove``."""
     services = state.services
     with acting_as(principal):
         match action:
             case "test":
-                return await _page(request, state, tested=(name, await try_webhook(state, name)))
+                return await _page(request, state, test_result=(name, await try_webhook(state, name)))
             case "rotate":
                 return await _page(
-                    request, state, secret=(name, await services.webhooks.rotate_secret(name, by=principal.name))
+                    request, state, new_secret=(name, await services.webhooks.rotate_secret(name, by=principal.name))
                 )
             case "on":
                 await services.webhooks.switch_on(name, by=principal.name)

@@ -1,4 +1,8 @@
-"""Workers: the processes that execute runs, with their code, their capacity and the runs that each holds."""
+"""The pages about workers, the processes that execute runs: a list of all workers, and a page for each.
+
+They show each worker's code, its capacity and the runs that it has claimed. The rows are computed in
+``summaries/workers.py``.
+"""
 
 from __future__ import annotations
 
@@ -22,10 +26,10 @@ Reader = Annotated[Principal, allow(Permission.READ)]
 
 @router.get("/workers")
 async def workers_page(request: Request, state: RequestState, principal: Reader) -> HTMLResponse:
-    """List the current workers, and fold away those that have stopped."""
-    rows, moment = worker_rows(await state.scoped.workers_with_details()), now(request)
-    current = by_urgency([row for row in rows if row.is_current(moment)])
-    past = sorted((row for row in rows if not row.is_current(moment)), key=lambda row: row.ended_at, reverse=True)
+    """List the workers. Those that are no longer relevant (see `WorkerRow.is_current`) are in a collapsed section."""
+    rows, current_time = worker_rows(await state.scoped.workers_with_details()), now(request)
+    current = by_urgency([row for row in rows if row.is_current(current_time)])
+    past = sorted((row for row in rows if not row.is_current(current_time)), key=lambda row: row.ended_at, reverse=True)
     return await render(request, "workers.html", current=current, past=past)
 
 
@@ -40,5 +44,5 @@ async def worker_page(worker_id: str, request: Request, state: RequestState, pri
     worker = next((row for row in rows if row.info.id == worker_id), None)
     if worker is None:
         raise WorkerNotFoundError(worker_id)
-    runs, held = await state.scoped.runs_of_worker(worker_id, limits.PAGE_SIZE)
-    return await render(request, "worker.html", worker=worker, runs=runs, held=held, short_digest=short_digest)
+    runs, total_claimed = await state.scoped.runs_of_worker(worker_id, limits.PAGE_SIZE)
+    return await render(request, "worker.html", worker=worker, runs=runs, held=total_claimed, short_digest=short_digest)

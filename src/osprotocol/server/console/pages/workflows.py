@@ -1,4 +1,15 @@
-"""Workflows: what can be started here, how its runs went, and the form that starts one."""
+"""The pages about workflows: the list of all workflows, the page of one workflow, and the form that starts a run.
+
+A workflow can be started here only if this server has loaded its definition. Others are known only from their runs and
+queues, and are shown without a start form.
+
+The start form has two kinds of fields. The fields for the workflow's input are generated from its JSON Schema (see
+``schema_forms/``). The fixed fields are the run's options, and these:
+
+- ``once``: a nonce, so that submitting the form twice starts only one run.
+- ``from`` and ``input``: the source of the initial input, as the id of an earlier run or as JSON.
+- ``decision``: the button that was pressed, which is ``start`` or an edit of a list (see `Form.edited`).
+"""
 
 from __future__ import annotations
 
@@ -55,16 +66,17 @@ _DAYS_PX = 20
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """A workflow in the table.
+    """A row in the table of workflows. All fields after `counts` cover the last `_DAYS` days.
 
     Attributes:
-        info: None if it cannot be started here.
-        counts: None without runs.
-        days: when its runs ended; None if none has ended in these days.
-        ended: how many did.
-        failed: how many of them failed.
-        duration: their median duration.
-        wait: the median time until people answered its requests in these days.
+        name: the workflow's name.
+        info: the workflow's definition; None if this server has not loaded it, and so cannot start it.
+        counts: the numbers of runs by status; None if the workflow has no runs.
+        days: a sparkline of the runs that ended on each day; None if no run ended.
+        ended: how many runs ended.
+        failed: how many runs failed.
+        duration: the median duration of the runs that ended.
+        wait: the median time that people took to answer the workflow's requests.
     """
 
     name: str
@@ -78,48 +90,66 @@ class Line:
 
 
 async def _counts(state: ScopedState) -> dict[str, WorkflowStatistics]:
-    return {one.workflow: one for one in (await state.client.statistics()).workflows}
+    return {statistics.workflow: statistics for statistics in (await state.client.statistics()).workflows}
 
 
 @router.get("/workflows")
 async def workflows_page(http: HttpRequest, state: RequestState, principal: Reader) -> HTMLResponse:
-    """The registry: each workflow, how its runs ended lately, how long they and people take."""
-    known = {info.name: info for info in state.client.workflows()}
-    counts, start = await _counts(state), now(http) - timedelta(days=_DAYS)
+    """List the workflows, with the outcomes and durations of their recent runs and the time that answers took."""
+    info_by_name = {info.name: info for info in state.client.workflows()}
+    statistics_by_name, period_start = await _counts(state), now(http) - timedelta(days=_DAYS)
     queues = await state.engine.queues()
-    names = [*known, *sorted({*counts, *(one.workflow for one in queues if one.workflow)} - known.keys())]
-    troubled = {one.workflow for one in queues if one.troubled_runs or one.pauses}
-    names.sort(key=lambda name: name not in troubled)
-    ended = [name for name, one in counts.items() if any(one.runs.get(status) for status in FINAL_STATUSES)]
-    found = await state.scoped.histograms([Filter(workflow=name, ended_after=start) for name in ended], _DAYS)
-    histograms = dict(zip(ended, found, strict=True))
-    durations = await state.services.diagnostics.median_durations(histograms)
-    answers = await state.services.diagnostics.answers_since(start)
-    lines = [_line(name, known.get(name), counts.get(name), histograms.get(name)) for name in names]
-    lines = [replace(line, duration=durations.get(line.name), wait=answers.median([line.name])) for line in lines]
-    return await render(http, "workflows.html", lines=lines, days=_DAYS, since=written(start), queues=queues)
+    # The workflows that this server has loaded come first, then those that are known only from runs or queues.
+    names = [
+        *info_by_name,
+        *sorted({*statistics_by_name, *(queue.workflow for queue in queues if queue.workflow)} - info_by_name.keys()),
+    ]
+    troubled_names = {queue.workflow for queue in queues if queue.troubled_runs or queue.pauses}
+    # Move the workflows that have a problem or a pause to the top. The sort is stable.
+    names.sort(key=lambda name: name not in troubled_names)
+    names_with_ended_runs = [
+        name
+        for name, statistics in statistics_by_name.items()
+        if any(statistics.runs.get(status) for status in FINAL_STATUSES)
+    ]
+    histogram_list = await state.scoped.histograms(
+        [Filter(workflow=name, ended_after=period_start) for name in names_with_ended_runs], _DAYS
+    )
+    histogram_by_name = dict(zip(names_with_ended_runs, histogram_list, strict=True))
+    duration_by_name = await state.services.diagnostics.median_durations(histogram_by_name)
+    answer_times = await state.services.diagnostics.answers_since(period_start)
+    rows = [
+        _line(name, info_by_name.get(name), statistics_by_name.get(name), histogram_by_name.get(name)) for name in names
+    ]
+    rows = [replace(row, duration=duration_by_name.get(row.name), wait=answer_times.median([row.name])) for row in rows]
+    return await render(http, "workflows.html", lines=rows, days=_DAYS, since=written(period_start), queues=queues)
 
 
-def _line(name: str, info: WorkflowInfo | None, counts: WorkflowStatistics | None, found: Histogram | None) -> Line:
-    if found is None:
+def _line(name: str, info: WorkflowInfo | None, counts: WorkflowStatistics | None, histogram: Histogram | None) -> Line:
+    """Return a workflow's row without its medians. `histogram` is None if none of the workflow's runs has ended."""
+    if histogram is None:
         return Line(name, info, counts)
-    failed = sum(one.failed for one in found.columns)
-    ended = count_runs_in(found)
-    days = chart(columns_of(found, lambda *_: ""), _DAYS_PX) if ended else None
+    failed = sum(column.failed for column in histogram.columns)
+    ended = count_runs_in(histogram)
+    # The columns of a sparkline are not links, so their URLs are empty.
+    days = chart(columns_of(histogram, lambda *_: ""), _DAYS_PX) if ended else None
     return Line(name, info, counts, days, ended, failed)
 
 
 @router.get("/workflows/{name}")
 async def workflow_page(name: str, http: HttpRequest, state: RequestState, principal: Reader) -> HTMLResponse:
-    """One workflow: how it is doing, its newest runs, and, if it can be started here, what it takes and gives."""
+    """Show a workflow's incidents, trends and newest runs, and its input and result if this server has loaded it."""
 
     def url_for(status: str, start: datetime, end: datetime) -> str:
+        # The charts count child runs and retried runs, which the list hides unless these flags are set.
         bounds = {"endedAfter": written(start), "endedBefore": written(end), "continued": "too", "children": "too"}
         return f"/runs?{urlencode({'workflow': name, 'status': status, **bounds})}"
 
     incidents, queues, _ = await state.scoped.incidents(name)
-    is_elsewhere = queues and name not in state.engine._catalog().names
-    info = None if is_elsewhere else find_workflow(state, name)
+    # A workflow that has queues exists, even if this server has not loaded it. For any other unknown name,
+    # `find_workflow` raises.
+    is_defined_elsewhere = queues and name not in state.engine._catalog().names
+    info = None if is_defined_elsewhere else find_workflow(state, name)
     return await render(
         http,
         "workflow.html",
@@ -143,82 +173,105 @@ async def start_page(
     input: str | None = None,
     run_id: Annotated[str | None, Query(alias="from")] = None,
 ) -> HTMLResponse:
-    """The form that starts a run; ``?input=JSON`` fills it in, and ``?from=RUN`` with the input of another run."""
+    """Show the form that starts a run. ``?input=JSON`` prefills it, and ``?from=RUN`` copies another run's input."""
     info = find_workflow(state, name)
-    wish = Given({"once": Ids().secret(), "from": run_id or "", "input": input or ""})
-    known, earlier = await _known(state, info, wish)
+    form_values = Given({"once": Ids().secret(), "from": run_id or "", "input": input or ""})
+    initial_input, earlier = await _known(state, info, form_values)
     if earlier is not None:
-        wish["labels"] = "\n".join(f"{label}={value}" for label, value in earlier.labels.items())
-    return await _show(http, info, known, None, wish, earlier=earlier)
+        form_values["labels"] = "\n".join(f"{label}={value}" for label, value in earlier.labels.items())
+    return await _show(http, info, initial_input, None, form_values, earlier=earlier)
 
 
 @router.post("/workflows/{name}/start")
 async def start_run(name: str, http: HttpRequest, state: RequestState, principal: Starter) -> Response:
-    """Start a run, or show the form again with what is wrong and what was typed."""
+    """Start a run and redirect to its page, or show the form again with everything that was typed.
+
+    The form is shown again if a value is invalid, if the start is rejected, or if the button only added or removed a
+    row.
+    """
     info = find_workflow(state, name)
     entries = await entries_in(http)
-    wish = Given({name: first_of(entries, name) for name in entries})
+    form_values = Given({name: first_of(entries, name) for name in entries})
     try:
-        known, _ = await _known(state, info, wish)
+        initial_input, _ = await _known(state, info, form_values)
     except RunNotFoundError as error:
-        wish["from"] = ""  # deleted meanwhile: the form comes back with what it showed
-        return await _show(http, info, ABSENT, entries, wish, error=error)
-    form = _form(info, known, entries)
-    changed = None if form is None else form.edited(wish["decision"])
-    if changed is not None:
-        return await _show(http, info, known, changed, wish)
-    options, wrong = options_of(wish)
+        # The run that prefilled the form has been deleted. Show the submitted entries again, without an initial input.
+        form_values["from"] = ""
+        return await _show(http, info, ABSENT, entries, form_values, error=error)
+    form = _form(info, initial_input, entries)
+    # The buttons that add or remove a row of a list also submit the form, so that they work without JavaScript.
+    edited_entries = None if form is None else form.edited(form_values["decision"])
+    if edited_entries is not None:
+        return await _show(http, info, initial_input, edited_entries, form_values)
+    options, option_problems = options_of(form_values)
     if options is None:
-        return await _show(http, info, known, entries, wish, wrong=wrong)
+        return await _show(http, info, initial_input, entries, form_values, option_problems=option_problems)
     try:
-        run_id = await start(state, name, form, options, wish["once"])
+        run_id = await start(state, name, form, options, form_values["once"])
     except (LimitExceededError, UsageError, RunError) as error:
-        return await _show(http, info, known, entries, wish, error=error)
+        return await _show(http, info, initial_input, entries, form_values, error=error)
     return see(f"/runs/{quote(run_id, safe='')}?done=started")
 
 
-async def _known(state: ScopedState, info: WorkflowInfo, wish: Given) -> tuple[Any, EarlierRun | None]:
-    """The input that the form starts with, and the run that it comes from. The form sends back where that was."""
-    if wish["from"]:
-        earlier = await earlier_run(state, info, wish["from"])
+async def _known(state: ScopedState, info: WorkflowInfo, form_values: Given) -> tuple[Any, EarlierRun | None]:
+    """Return the form's initial input (`ABSENT` if there is none), and the earlier run that it is copied from, if any.
+
+    The form sends back ``from`` and ``input`` as hidden fields, so a submission finds the same initial input again.
+    """
+    if form_values["from"]:
+        earlier = await earlier_run(state, info, form_values["from"])
         return earlier.input, earlier
-    if not wish["input"] or info.input_schema is None:
+    if not form_values["input"] or info.input_schema is None:
         return ABSENT, None
-    return named_by_shape(parse(wish["input"], "input"), info.input_schema), None
+    return named_by_shape(parse(form_values["input"], "input"), info.input_schema), None
 
 
 def _form(
-    info: WorkflowInfo, known: Any, entries: Entries | None, problems: Sequence[tuple[str, str]] = ()
+    info: WorkflowInfo, initial_input: Any, entries: Entries | None, problems: Sequence[tuple[str, str]] = ()
 ) -> Form | None:
+    """Return the form for the workflow's input; None if the workflow takes no input."""
     if info.input_schema is None:
         return None
-    return Form(info.input_schema, entries, problems, known=known, mark=readers_mark(), label="Input")
+    return Form(info.input_schema, entries, problems, known=initial_input, mark=readers_mark(), label="Input")
 
 
 async def _show(
     http: HttpRequest,
     info: WorkflowInfo,
-    known: Any,
+    initial_input: Any,
     entries: Entries | None,
-    wish: Given,
+    form_values: Given,
     *,
-    wrong: Sequence[tuple[str, str]] = (),
+    option_problems: Sequence[tuple[str, str]] = (),
     error: OSProtocolError | None = None,
     earlier: EarlierRun | None = None,
 ) -> HTMLResponse:
-    form = _form(info, known, entries, error.problems if isinstance(error, InvalidValueError) else ())
+    """Render the start form, with a summary of its problems at the top.
+
+    Args:
+        http: the HTTP request.
+        info: the workflow to start.
+        initial_input: the input that prefills the form; `ABSENT` for the schema's defaults.
+        entries: the submitted entries; None if the form has not been submitted.
+        form_values: the values of the fixed fields, by name.
+        option_problems: the field name and message of each invalid run option.
+        error: why the run could not be started.
+        earlier: the run that the input is copied from, to mention above the form.
+    """
+    form = _form(info, initial_input, entries, error.problems if isinstance(error, InvalidValueError) else ())
+    # Each item is the id of the element to link to ("" for none), and a message.
     summary = [(field.id, f"{field.full_label}: {message}") for field, message in (form.problems if form else ())]
-    summary += [(f"start-{field}", message) for field, message in wrong]
+    summary += [(f"start-{field}", message) for field, message in option_problems]
     if error is not None and not summary:
         summary.append(("", str(error)))
-    status = error.http_status if error is not None else 422 if wrong else 200
+    status = error.http_status if error is not None else 422 if option_problems else 200
     return await render(
         http,
         "start.html",
         status=status,
         workflow=info,
         form=form,
-        wish=wish,
+        wish=form_values,
         actions=ACTIONS,
         problems=summary,
         earlier=earlier,
