@@ -1,1 +1,1 @@
-"""A request as an approver sees and answers it."""
+"""Shows a request to a person (an approval, an input or an attention request), and records their answer."""

@@ -1,4 +1,13 @@
-"""A request as one person sees it (prompt, whether they can answer, effect of each answer), and answering it."""
+"""Prepares a request for display to one person, and records that person's answer.
+
+A request is a run's question to people, not an HTTP request. An ``approval`` is decided by votes, and approvers may
+edit its payload if it has a schema. An ``input`` is answered with a value. An ``attention`` request means that the
+engine is in doubt, and is answered with retry, accept or skip. An *interrupt* is an input from LangGraph's
+``interrupt()``, which can also be answered with approve (True) or reject (False).
+
+The inbox and the pages of a run and of a request call `question_of` to get what their templates show. Their forms post
+to routes that call `answer` or `delegate`, which use the same functions as the HTTP API.
+"""
 
 from __future__ import annotations
 
@@ -37,6 +46,7 @@ from osprotocol.server.routes.requests import hand_on, respond, vote
 from osprotocol.server.state import ScopedState
 
 _SKIP_SCHEMA: dict[str, Any] = {"title": "Result of the step"}
+"""The schema of the value that replaces the result of a skipped step. It allows any JSON."""
 _BLANKS = " \t\n"
 _MAX_TITLE_CHARACTERS = 200
 _INTERNAL_FIELDS = ("reason", "key", "tried", "triedCodes", "accept", "edit", "interrupted")
@@ -45,25 +55,27 @@ _INTERNAL_FIELDS = ("reason", "key", "tried", "triedCodes", "accept", "edit", "i
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """A request, prepared for a page.
+    """A request as one person sees it, with everything that the templates need.
 
     Attributes:
-        request: in its current state.
-        run: the run that asks; None if it was deleted.
-        started_by: who started the run, if a person did.
+        request: the request in its current state.
+        run: the run that opened the request; None if the run was deleted.
+        started_by: who started the run; empty if no person did.
         title: the first line of the prompt; "" if that is too long for a heading.
-        prompt: the rest of the prompt, as markup; empty if there is none.
-        payload: what the decision is about, as markup; empty if there is none.
-        form: for an input's answer, an editable payload, or the value that an attention request may be skipped with.
-        blocked: the text that says why this person cannot answer; empty if they can.
-        answers_for: on whose behalf this person would answer; empty if on their own.
-        is_by_link: whether this person came by an answer link, which only lets them answer.
-        is_typed: whether the form holds what this person entered.
-        reason: the reason that they entered.
-        sheet: the dialog in which they decided, if the page is shown again: ``approve``, ``reject`` or ``delegate``.
+        prompt: the rest of the prompt, as HTML; empty if there is none.
+        payload: the data that the decision is about, as HTML; empty if there is none.
+        form: the form for an input's answer, an editable payload, or the result of a step to skip; None if the request
+            is closed or takes no value.
+        blocked: the text that says why this person cannot answer; empty if they can, or if the request is closed.
+        answers_for: the person on whose behalf this person would answer; empty if they answer for themselves.
+        is_by_link: whether this person came by an answer link without signing in, which only lets them answer.
+        is_typed: whether the form holds what this person submitted, instead of its initial values.
+        reason: the reason that this person submitted, if the page is shown again.
+        sheet: the dialog from which they submitted, if the page is shown again: ``approve``, ``reject`` or
+            ``delegate``.
         is_sheet_open: whether that dialog is still open. It is closed if the request has changed.
-        outcome: the request's result, or this person's vote; empty while it waits for this person.
-        following: the id of this person's next request, once this one no longer waits for them.
+        outcome: a sentence with the request's result or this person's vote; empty while it waits for this person.
+        following: the id of the next request for this person, once this request has an `outcome`; otherwise None.
         obstacles: the approvers who cannot answer, and the guards that have no effect.
     """
 
@@ -92,17 +104,17 @@ class Question:
 
     @property
     def is_interrupt(self) -> bool:
-        """Whether it is an input that approve and reject answer with True and False."""
+        """Whether the request is an input that approve and reject answer with True and False."""
         return is_interrupt(self.request)
 
     @property
     def takes_text(self) -> bool:
-        """Whether it is an interrupt that has other answers too."""
+        """Whether the request is an interrupt that also accepts text, or any other value."""
         return is_untyped_interrupt(self.request)
 
     @property
     def refusal(self) -> str:
-        """See `refusal_in`."""
+        """The submitted answer to an interrupt, if it is a text that says no (see `refusal_in`); otherwise ""."""
         return refusal_in(self.request, self.form.entries) if self.form and self.is_typed else ""
 
     @property
@@ -129,7 +141,7 @@ class Question:
 
     @property
     def afterwards(self) -> str:
-        """The text that says what happens next, now that this person or another one has decided."""
+        """The sentence that says what happens next, after this person or someone else has answered."""
         if self.request.status == "open":
             return "Other people must vote too."
         if self.run is None:
@@ -158,9 +170,11 @@ class Question:
         """Whether a rejection by this person would decide the request."""
         request = self.request
         max_approvals = max_approvals_of((*request.approvers, *request.escalate_to), self.excluded)
+        # The 1 is this person's rejection.
         rejections = 1 + sum(not response.approved for response in request.responses)
-        too_few = max_approvals is not None and max_approvals - rejections < request.required_approvals
-        return rejections >= request.reject_threshold or too_few
+        # `max_approvals` is None if the number of possible approvers is unknown, because anyone or a group may approve.
+        too_few_approvers_left = max_approvals is not None and max_approvals - rejections < request.required_approvals
+        return rejections >= request.reject_threshold or too_few_approvers_left
 
 
 async def question_of(
@@ -174,25 +188,29 @@ async def question_of(
     is_sheet_open: bool = False,
     run: RunSnapshot | None = None,
 ) -> Question:
-    """Return everything that a page shows of a request.
+    """Return everything that a page shows of a request to the current user.
+
+    Pass `entries`, `problems`, `reason` and the dialog's state to show the page again after a submission.
 
     Args:
-        state: the server.
-        request: in its current state.
-        entries: the submitted form entries, if the page is shown again after an answer.
-        problems: the validation errors of the entries.
+        state: the server's state, scoped to the user.
+        request: the request in its current state.
+        entries: the submitted form entries; None for a fresh form.
+        problems: the validation errors of the entries, as (path, message).
         reason: the submitted reason.
-        sheet: the dialog in which it was entered.
-        is_sheet_open: whether to open that dialog again.
-        run: of the request, if the caller has it.
+        sheet: the name of the dialog from which the form was submitted.
+        is_sheet_open: whether to open that dialog again. It stays closed if the user can no longer answer.
+        run: the request's run, if the caller has already read it.
     """
     with suppress(RunNotFoundError):
         run = run or (await state.engine.get(request.run_id)).read()
     is_editable = request.kind == "approval" and request.schema_ is not None
     has_form = request.status == "open" and (request.kind == "input" or _is_skipped_with_value(request) or is_editable)
     is_typed = entries is not None
-    outcome, slot_or_reason = receipt(request, state.principal.name), await voter_slot_or_denial(state, request)
-    is_own = isinstance(slot_or_reason, str) or slot_or_reason.is_own(state.principal.name)
+    # A voter slot names the person whose vote the user would cast, which is someone else if the user is a deputy. A
+    # string instead says why the user cannot answer, and is empty if the request is closed.
+    outcome, slot_or_denial = receipt(request, state.principal.name), await voter_slot_or_denial(state, request)
+    answers_for_self = isinstance(slot_or_denial, str) or slot_or_denial.is_own(state.principal.name)
     return Question(
         request=request,
         run=run,
@@ -201,15 +219,16 @@ async def question_of(
         prompt=prompt_of(request),
         payload=payload_of(request, state.principal),
         form=form_of(request, entries, problems) if has_form else None,
-        blocked=slot_or_reason if isinstance(slot_or_reason, str) else "",
-        answers_for="" if is_own or isinstance(slot_or_reason, str) else slot_or_reason.name,
+        blocked=slot_or_denial if isinstance(slot_or_denial, str) else "",
+        answers_for="" if answers_for_self or isinstance(slot_or_denial, str) else slot_or_denial.name,
         is_by_link=state.principal.request is not None,
         is_typed=is_typed,
         reason=reason,
         sheet=sheet,
-        is_sheet_open=is_sheet_open and not isinstance(slot_or_reason, str),
+        is_sheet_open=is_sheet_open and not isinstance(slot_or_denial, str),
         outcome=outcome,
         following=await next_of(state, "mine", request) if outcome else None,
+        # A user who came by an answer link is not shown the obstacles, which are about other users.
         obstacles=await state.services.open_requests.obstacles(request, strict=state.principal.strict)
         if state.principal.request is None
         else Obstacles(),
@@ -217,12 +236,17 @@ async def question_of(
 
 
 def _is_skipped_with_value(request: Request) -> bool:
+    """Return whether this is an attention request about a step, whose result a person supplies when skipping it."""
     is_about_step = request.kind == "attention" and isinstance(request.payload, dict) and "step" in request.payload
     return is_about_step and not is_about_undo(request.kind, request.payload)
 
 
 async def answered_last(state: ScopedState, was: str | None) -> Question | None:
-    """Return the request that was just answered, which the URL's ``was`` names; None without one, or if it is gone."""
+    """Return the request that the user has just answered, so that the next page can confirm the answer.
+
+    `was` is that request's id, from the query parameter of the same name. Return None if it is None, or if the request
+    cannot be read.
+    """
     try:
         return None if was is None else await question_of(state, await state.engine.find_request(was))
     except OSProtocolError:
@@ -242,10 +266,14 @@ def prompt_of(request: Request) -> Markup:
 
 
 def payload_of(request: Request, principal: Principal, code: str = "") -> Markup:
-    """Return the payload as markup; empty if there is nothing to show. `code` is that of the answer link, if any."""
+    """Return the payload as HTML; empty if there is nothing to show.
+
+    `code` is the secret of the answer link by which the user came, if any. Links to the payload's files need it too.
+    """
     value = request.payload
     if request.kind == "attention" and isinstance(value, dict):
-        value = {name: one for name, one in value.items() if name not in _INTERNAL_FIELDS} or None
+        value = {name: field_value for name, field_value in value.items() if name not in _INTERNAL_FIELDS} or None
+    # An approver has edited the payload. `payload` renders an object with these two keys as a comparison.
     if request.original is not None:
         value = {"before": request.original, "after": value}
     can_open = not sees_redacted(principal)
@@ -253,9 +281,11 @@ def payload_of(request: Request, principal: Principal, code: str = "") -> Markup
 
 
 def form_of(request: Request, entries: Entries | None, problems: Iterable[tuple[str, str]] = ()) -> Form:
-    """Return the form of a request, prefilled with the payload or with an answer that was rejected."""
+    """Return a request's form. Its initial value is an approval's payload, or an earlier answer that was rejected."""
     initial = request.payload if request.kind == "approval" else request.answer
+    # If `large` is set, the request may hold only a preview of the answer, which must not prefill the form.
     initial = ABSENT if initial is None or request.large is not None else initial
+    # JSON holds only the UTC offset of a time. The name of its time zone is in the payload's type metadata.
     zones = zones_in(request.payload, notes_in(request._editable_annex))
     return Form(
         schema_of(request),
@@ -274,6 +304,8 @@ def schema_of(request: Request) -> dict[str, Any]:
     fields = schema.get("properties")
     if request.kind != "approval" or not isinstance(fields, dict):
         return schema
+    # A field with "const" may not be edited, so it gets no control. Its value stays in the payload, which is why the
+    # schema must allow additional properties.
     editable = {name: field for name, field in fields.items() if not (isinstance(field, dict) and "const" in field)}
     required = [name for name in schema.get("required", ()) if name in editable]
     return {**schema, "properties": editable, "required": required, "additionalProperties": True}
@@ -283,26 +315,38 @@ def schema_of(request: Request) -> dict[str, Any]:
 
 
 def refusal_in(request: Request, entries: Entries) -> str:
-    """Return the refusal that a person has typed for an interrupt, with or without JSON's quotes; else ""."""
+    """Return the answer to an interrupt if it is a text that says no, such as "no" or "stop"; otherwise return "".
+
+    In ``if interrupt(...)``, such a text counts as true, which is the opposite of what the person probably means. The
+    page therefore asks whether they want to reject, or to send the text.
+    """
     if not is_untyped_interrupt(request):
         return ""
     form = form_of(request, entries)
     value = read(form).value
-    typed = form.root.value.strip()
-    if value is ABSENT and not typed.startswith(("{", "[")):
-        value = typed
+    raw_text = form.root.value.strip()
+    # The field expects JSON, but people type a plain no, without quotes.
+    if value is ABSENT and not raw_text.startswith(("{", "[")):
+        value = raw_text
     return value if is_refusal(value) else ""
 
 
-async def answer(state: ScopedState, request: Request, sent: Mapping[str, str], entries: Entries) -> Request:
+async def answer(state: ScopedState, request: Request, submitted: Mapping[str, str], entries: Entries) -> Request:
     """Record a person's answer, and return the updated request.
 
+    The decision is the button that was pressed:
+
+    - ``approve`` or ``reject``: a vote. An approval includes any edits of the payload.
+    - ``respond``: the form's value answers an input.
+    - ``text``: the same, after the person has confirmed that a text that says no is meant as text (see `refusal_in`).
+    - ``retry``, ``accept`` or ``skip``: the answer to an attention request.
+
     Args:
-        state: the server, scoped to the person who answers.
-        request: as it was shown.
-        sent: ``decision``: approve, reject, respond, retry, accept, skip, or text for a refusal that is meant as
-            text; ``seen``: the version shown; ``reason``.
-        entries: the submitted form entries.
+        state: the server's state, scoped to the person who answers.
+        request: the request to answer.
+        submitted: the fixed fields of the form: ``decision``, ``reason``, and ``seen``, which is the version of the
+            request that the person saw.
+        entries: the submitted entries of the fields that come from the schema.
 
     Raises:
         InvalidAnswerError: the entries are not a valid answer.
@@ -311,19 +355,20 @@ async def answer(state: ScopedState, request: Request, sent: Mapping[str, str], 
     state.principal.check(permission_to_answer(request.kind))
     if needs_sign_in(state.principal, request):
         raise NotPermittedError(state.principal.name, "answer this request with a link", "sign in to answer it")
-    decision, seen = sent["decision"], sent["seen"]
+    decision, seen_version = submitted["decision"], submitted["seen"]
     with acting_as(state.principal):
-        reason = sent["reason"].strip() or None
+        reason = submitted["reason"].strip() or None
         if decision == "approve":
-            # A stale form is not read: its untouched fields would get values that this person has not seen.
-            value = _edited_payload(request, entries) if seen in (request.seen, request.digest) else None
-            body = ApproveBody(reason=reason, seen=seen, value=value)
+            # If the request has changed since it was shown, do not parse the form: its untouched fields would get
+            # values that this person has not seen.
+            value = _edited_payload(request, entries) if seen_version in (request.seen, request.digest) else None
+            body = ApproveBody(reason=reason, seen=seen_version, value=value)
             return await vote(state, request, True, body)
         if decision == "reject":
-            return await vote(state, request, False, VoteBody(reason=reason, seen=seen))
+            return await vote(state, request, False, VoteBody(reason=reason, seen=seen_version))
         is_plain_decision = request.kind == "attention" and decision in ("retry", "accept")
         value = decision if is_plain_decision else _answer_value(request, decision, entries)
-        return await respond(state, request, RespondBody(value=value, seen=seen))
+        return await respond(state, request, RespondBody(value=value, seen=seen_version))
 
 
 async def delegate(state: ScopedState, request: Request, to: str, reason: str) -> Request:
@@ -343,9 +388,11 @@ def _edited_payload(request: Request, entries: Entries) -> Any:
     Raises:
         InvalidAnswerError: the entries are not valid.
     """
+    # The hidden field "form" is submitted only together with the fields that edit the payload.
     if request.schema_ is None or "form" not in entries:
         return None
     value, problems = read(form_of(request, entries))
+    # If no field was touched, `read` returns the initial value itself.
     if value is request.payload:
         return None
     if value is ABSENT or value is None or problems:
@@ -354,6 +401,13 @@ def _edited_payload(request: Request, entries: Entries) -> Any:
 
 
 def _answer_value(request: Request, decision: str, entries: Entries) -> Any:
+    """Return the value that answers an input request, or that skips the subject of an attention request.
+
+    Skipping an undo is the plain text ``skip``. Skipping a step is an object that holds the step's result.
+
+    Raises:
+        InvalidAnswerError: the decision does not fit the request, or the entries are not valid.
+    """
     if decision == "skip" and is_about_undo(request.kind, request.payload):
         return decision
     if decision == "text" and (refusal := refusal_in(request, entries)):
@@ -361,6 +415,7 @@ def _answer_value(request: Request, decision: str, entries: Entries) -> Any:
     is_answer = decision in ("respond", "text") or (request.kind == "input" and not decision)
     if not is_answer and not (request.kind == "attention" and decision == "skip"):
         raise InvalidAnswerError(request.run_id, request.id, (("$", "choose approve, reject or answer"),))
+    # A gate was added to the run from outside, so no Python type in the run's code loads its answer.
     parsed = read(form_of(request, entries), is_typed=not request.gate)
     if parsed.value is ABSENT or parsed.problems:
         raise InvalidAnswerError(request.run_id, request.id, parsed.problems)

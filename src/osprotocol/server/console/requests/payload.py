@@ -1,4 +1,11 @@
-"""Classifies the parts of a request's payload as tables, diffs or changes, for ``_payload.html`` to render."""
+"""Renders a request's payload, which can be any JSON value, as HTML that an approver can read.
+
+`payload` calls the template ``_payload.html``, which calls back into this module to choose a layout for each part: a
+table, a list of fields, a diff, or a before-and-after comparison. These choices are guesses from the shape of the data,
+and a wrong guess affects only the layout. Long parts are *folded*, which means collapsed in a ``<details>`` element.
+
+The template sees all globals of this module, including imports, so search it before renaming or removing a name.
+"""
 
 from __future__ import annotations
 
@@ -19,20 +26,26 @@ from osprotocol.server.console.requests.documents import DocumentLink
 ITEMS_SHOWN = 12
 """The visible items of a long list or table; the rest are folded."""
 _CHANGE_KEYS = (("before", "after"), ("old", "new"), ("current", "proposed"))
-"""Excludes ``from`` and ``to``, which more often mean a sender and a receiver, or a start and an end."""
+"""The pairs of keys that mark an object as a change from an old value to a new value.
+
+``from`` and ``to`` are not included, because they more often mean a sender and a receiver, or a start and an end.
+"""
 _MAX_COLUMNS = 6
 _MAX_INLINE_CHARACTERS = 160
 """The longest text that is still shown beside its name."""
 _CONTEXT_LINES = 3
+"""How many unchanged lines of a diff stay visible on each side of a change."""
 _MAX_COMPARED_LINES = 1_000
 _FOLDED = re.compile(r'<details [^>]*data-folded="([0-9]+) ([a-z]+)"')
+"""Matches a folded part in the rendered HTML, and captures its size and unit, as in ``data-folded="28 rows"``."""
 
 Line = tuple[str, str]
-"""A diff line: its sign (``+``, ``-`` or a space) and its text."""
+"""A line of a diff: its sign (``+``, ``-``, a space, or "" for a header) and its text."""
 
 
 def payload(value: Any) -> Markup:
     """Render a JSON value as HTML."""
+    # Jinja exposes the macros of a template as attributes of its `module`.
     markup: Markup = _template.module.payload(value)  # type: ignore[attr-defined]
     return markup
 
@@ -51,7 +64,11 @@ def is_document(value: Any) -> bool:
 
 
 def amounts_in(value: Mapping[str, Any]) -> dict[str, str]:
-    """Return an object's amounts of money by key, in the reader's format. A currency that they include maps to ""."""
+    """Return the formatted text of an object's decimals and amounts of money, by key, with the reader's decimal mark.
+
+    For ``{"amount": "1249.00", "currency": "EUR"}``, the amount maps to ``1,249.00 EUR``. The currency's key maps to
+    "", which makes the template omit its row.
+    """
     mark = readers_mark()
     texts = {key: facts.number_text(key, part, mark) for key, part in value.items() if isinstance(part, str)}
     return {key: text for key, text in texts.items() if text not in ("", value[key])} | facts.amounts_in(value, mark)
@@ -85,50 +102,78 @@ def is_table(rows: list[Any]) -> bool:
 
 
 def change_in(value: Mapping[str, Any]) -> tuple[str, str] | None:
-    """Return the keys of an object's old and new values; None if the object does not describe a change."""
+    """Return the keys of an object's old and new values; None if the object does not describe a change.
+
+    ``{"id": 7, "old": 1, "new": 2}`` is a change. An object with more than three other fields, or with another nested
+    value, is shown as ordinary fields.
+    """
     for pair in _CHANGE_KEYS:
         if all(key in value for key in pair):
-            others = [child for key, child in value.items() if key not in pair]
-            return pair if len(others) <= 3 and is_flat(others) else None
+            other_values = [child for key, child in value.items() if key not in pair]
+            return pair if len(other_values) <= 3 and is_flat(other_values) else None
     return None
 
 
 def changed_fields(
     before: dict[str, Any], after: dict[str, Any]
 ) -> tuple[list[tuple[str, str]], list[tuple[str, Any]]]:
-    """Return the changed fields, each with the kind of change, and the unchanged fields, each with its value."""
-    changed, same = [], []
+    """Compare two objects, and return their changed and their unchanged fields.
+
+    A changed field is its key and ``added``, ``changed`` or ``removed``. An unchanged field is its key and its value.
+    """
+    changed, unchanged = [], []
     for key in dict.fromkeys((*before, *after)):
+        # Compare the JSON, because Python considers 1, 1.0 and True equal.
         if key in before and key in after and encode(before[key]) == encode(after[key]):
-            same.append((key, before[key]))
+            unchanged.append((key, before[key]))
         else:
             changed.append((key, "added" if key not in before else "changed" if key in after else "removed"))
-    return changed, same
+    return changed, unchanged
 
 
 def changed_lines(before: Any, after: Any) -> list[tuple[bool, list[Line]]]:
-    """Return a line diff as (is folded, lines) hunks; empty unless the values are multi-line texts within the limit."""
+    """Return the line-by-line diff of two texts, as hunks of the form (is folded, lines).
+
+    The list is empty if a value is not text, if both are single lines, or if either is too long to compare. The
+    template then shows the values side by side.
+    """
     if not isinstance(before, str) or not isinstance(after, str) or "\n" not in before + after:
         return []
     old, new = before.split("\n"), after.split("\n")
     if max(len(old), len(new)) > _MAX_COMPARED_LINES:
         return []
     hunks: list[tuple[bool, list[Line]]] = []
-    for tag, i1, i2, j1, j2 in difflib.SequenceMatcher(None, old, new).get_opcodes():
+    for tag, old_start, old_end, new_start, new_end in difflib.SequenceMatcher(None, old, new).get_opcodes():
         if tag != "equal":
-            hunks.append((False, [*(("-", line) for line in old[i1:i2]), *(("+", line) for line in new[j1:j2])]))
+            hunks.append(
+                (
+                    False,
+                    [
+                        *(("-", line) for line in old[old_start:old_end]),
+                        *(("+", line) for line in new[new_start:new_end]),
+                    ],
+                )
+            )
             continue
-        same = [(" ", line) for line in old[i1:i2]]
-        start, end = _CONTEXT_LINES if i1 else 0, len(same) - (_CONTEXT_LINES if i2 < len(old) else 0)
-        if end - start > 2:
-            hunks += [(False, same[:start]), (True, same[start:end]), (False, same[end:])]
+        unchanged = [(" ", line) for line in old[old_start:old_end]]
+        # Keep context next to a change, but not at the start or end of the text. Fold the rest if it is over two lines.
+        fold_start, fold_end = (
+            _CONTEXT_LINES if old_start else 0,
+            len(unchanged) - (_CONTEXT_LINES if old_end < len(old) else 0),
+        )
+        if fold_end - fold_start > 2:
+            hunks += [
+                (False, unchanged[:fold_start]),
+                (True, unchanged[fold_start:fold_end]),
+                (False, unchanged[fold_end:]),
+            ]
         else:
-            hunks.append((False, same))
+            hunks.append((False, unchanged))
     return hunks
 
 
 def diff_lines(text: str) -> list[Line]:
-    """Return the lines of a unified diff, such as git writes; empty for any other text."""
+    """Return the lines of a text that is itself a unified diff, such as git writes; empty for any other text."""
     if "\n@@ -" not in f"\n{text}" or not ("\n+" in text or "\n-" in text):
         return []
     return [
@@ -138,4 +183,4 @@ def diff_lines(text: str) -> list[Line]:
 
 
 _template = environment.get_template("_payload.html", globals=globals())
-"""The template calls the functions above."""
+"""The template, with this module's globals. Jinja is given them here, so this line must follow the definitions."""
