@@ -95,7 +95,7 @@ __all__ = [
     "workflow",
 ]
 
-# What shows runs is made of pydantic's models, which take longer to import than all the rest: it comes when it is used.
+# These names are imported on first use, because they need pydantic, which takes longer to import than all the rest.
 _MODULES = {
     "Approval": "protocol.request",
     "BlockingClient": "_blocking.client",
@@ -117,7 +117,7 @@ _MODULES = {
     "Waiting": "protocol.snapshot",
 }
 
-if not TYPE_CHECKING:  # for a type checker every name would be there
+if not TYPE_CHECKING:  # a type checker that saw this function would accept every name
 
     def __getattr__(name: str) -> object:
         if name not in _MODULES:

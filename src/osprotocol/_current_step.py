@@ -1,4 +1,8 @@
-"""`CurrentStep`: what a step knows of itself, and how it reports to its run."""
+"""`CurrentStep`: the interface through which a step's code reads its own details and reports to its run.
+
+The runtime has one implementation for steps in the worker and one for steps with ``process=True``. Users subclass it in
+their tests, so members that were added after the first release are not abstract.
+"""
 
 from __future__ import annotations
 
@@ -47,18 +51,18 @@ class CurrentStep(ABC):
 
     @property
     def _watches_direct_calls(self) -> bool:
-        """Whether a direct call could lead to a warning."""
+        """Whether the step wants `_note_direct_call` to be called, because it may still warn of such a call."""
         return False
 
     def _note_limited_call(self, name: str, limit: Limit) -> None:  # noqa: B027 - a user's stand-in needs none
         """Note that the step's code calls a step or task as a plain function, so that its limit does not apply."""
 
     def _note_direct_call(self, name: str, lost: list[str]) -> None:  # noqa: B027 - a user's stand-in needs none
-        """Note that the step's code calls a step, task or workflow as a plain function, without these options."""
+        """Note that the step's code calls a step, task or workflow as a plain function, without the options `lost`."""
 
     @property
     def _starters(self) -> tuple[str, ...]:
-        """Who started the run."""
+        """The names of the people who started the run."""
         return ()
 
     @property
@@ -86,10 +90,10 @@ class CurrentStep(ABC):
         Raises:
             InvalidOptionError: the step has no transaction.
         """
-        found = transactions.current.get()
-        if found is None:
+        transaction = transactions.current.get()
+        if transaction is None:
             raise InvalidOptionError(transactions.OPTION, "is not set for this step; write @step(transaction=...)")
-        return found
+        return transaction
 
     def callback_url(self, name: str) -> str:
         """Return a callback URL for a service that answers later. What it posts there becomes a message to the run.

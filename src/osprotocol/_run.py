@@ -1,4 +1,8 @@
-"""`Run`: configured, not yet started."""
+"""`Run`: a workflow with its arguments and options, before it is started.
+
+Creating a `Run` validates the arguments and converts them to JSON. `start_alone` then stores the run through an engine,
+and returns its `Execution`.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +45,7 @@ class Run(Generic[R_co]):
         options: its options, from the workflow's `with_options`.
     """
 
-    _index = 0  # in the set that `start_many` was given
+    _index = 0  # the place of its input in the iteration order, if `start_many` was given a set
 
     def __init__(
         self, workflow: Workflow[..., R_co], args: tuple[Any, ...], kwargs: dict[str, Any], engine: Engine | None = None
@@ -49,6 +53,7 @@ class Run(Generic[R_co]):
         check_workflow(workflow)
         self.workflow = workflow
         self.options = workflow.run_options
+        # Old releases only: such a call may have the form ``(input, options)``.
         if kwargs or len(args) != len(workflow.parameters._names):
             self.options, args, kwargs = _compat.start_arguments(workflow, args, kwargs)
         if not workflow.output.is_checked:
@@ -92,6 +97,8 @@ class Run(Generic[R_co]):
         """
         if self._execution is not None:
             return self._execution
+        # Concurrent callers share one task, which is shielded from their cancellation. After a failure, the next call
+        # tries again.
         if self._starting is None:
             self._starting = start_task(self.start_alone())
         try:
@@ -107,7 +114,11 @@ class Run(Generic[R_co]):
         return run
 
     async def start_alone(self, _options: RunOptions | None = None) -> Execution[R_co]:
-        """As `start`, for a caller that nobody shares this `Run` with."""
+        """Start the run, like `start`, but without its protection against a second or concurrent start.
+
+        It is for callers that created this `Run` and share it with nobody. `_options` replaces the run's options, and
+        must already have the labels of the caller.
+        """
         from osprotocol.execution import Execution
 
         find_engine = current.engine_for_start
@@ -117,6 +128,7 @@ class Run(Generic[R_co]):
         update = await engine.start(self.workflow, self._data, options, execution._on_update)
         execution._begin(update)
         execution._is_committed = options.connection is None
+        # An idempotency key can return a run that has already ended.
         if update.status.is_final:
             await execution.refresh()
         self._execution = execution
@@ -126,4 +138,5 @@ class Run(Generic[R_co]):
         return f"<run of {self.workflow.name}: {self.id or 'not started'}, {self.status.value}>"
 
 
+# `workflow.py` cannot import this module, which imports it.
 Workflow.make_run = staticmethod(Run)

@@ -1,4 +1,4 @@
-"""`Saga`: the block whose work is undone unless it ends normally."""
+"""`Saga`: the interface of ``async with ctx.saga()``. `_runtime/operations/sagas/` implements it."""
 
 from __future__ import annotations
 

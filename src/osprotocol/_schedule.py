@@ -106,7 +106,7 @@ class Schedule:
 def new_schedule(
     name: str, rule: str | timedelta, run: Run[object], zone: str | tzinfo, overlap: Overlap
 ) -> NewSchedule:
-    """What makes a schedule, checked as far as this process can."""
+    """Validate the arguments of `Client.schedule` as far as this process can, and return them for the engine."""
     rule = rule_text(rule)
     if overlap not in ("skip", "allow", "cancel"):
         raise InvalidOptionError("overlap", f"must be 'skip', 'allow' or 'cancel', not {overlap!r}")

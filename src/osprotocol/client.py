@@ -1,4 +1,9 @@
-"""`Client`: what a connected process does with runs."""
+"""`Client`: the public methods by which a connected process starts, finds and manages runs.
+
+A client validates arguments and passes them to an `Engine`, which is embedded or stands for a server. `connect` creates
+the client with a function that opens that engine. While a client is open, `_client/current.py` also offers it to calls
+that name no client, such as `Workflow.start`.
+"""
 
 from __future__ import annotations
 
@@ -226,18 +231,18 @@ class Client:
             cursor: `next_cursor` of the previous page.
         """
         started, ended = (started_after, started_before), (ended_after, ended_before)
-        chosen = filter_of(
+        run_filter = filter_of(
             status, workflow, label, text, *started, parent, *ended, failure, continued, children, arguments
         )
-        return Listing(partial(self._engine.list_runs, self._in_real_time(chosen)), limit, cursor)
+        return Listing(partial(self._engine.list_runs, self._in_real_time(run_filter)), limit, cursor)
 
-    def _in_real_time(self, chosen: Filter) -> Filter:
-        """Translate the bounds of a filter if a test has frozen the time."""
+    def _in_real_time(self, run_filter: Filter) -> Filter:
+        """Return the filter with its times translated to the engine's clock, in case a test has frozen the time."""
         bounds: dict[str, Any] = {}
         for name in ("started_after", "started_before", "ended_after", "ended_before"):
-            if isinstance(moment := getattr(chosen, name), datetime):
+            if isinstance(moment := getattr(run_filter, name), datetime):
                 bounds[name] = self._real_bound(moment, is_lower=name.endswith("after"))
-        return replace(chosen, **bounds)
+        return replace(run_filter, **bounds)
 
     def _real_bound(self, moment: datetime, *, is_lower: bool = False) -> datetime:
         clock = getattr(self._engine, "clock", None)  # no part of `Engine`, so a user's own engine may lack it
@@ -270,11 +275,14 @@ class Client:
             limit: the size of the page, from 1 to `PAGE_SIZE`. Default: 50.
             cursor: `next_cursor` of the previous page.
         """
-        chosen = RequestFilter(open, person, kind, run_id)
+        request_filter = RequestFilter(open, person, kind, run_id)
 
         async def read(limit: int, cursor: str | None) -> Page[Request]:
-            page = await self._engine.requests(chosen, limit, cursor)
-            items = [Responder(self._engine, one.run_id).bind(await self._engine.whole(one)) for one in page.items]
+            page = await self._engine.requests(request_filter, limit, cursor)
+            items = [
+                Responder(self._engine, request.run_id).bind(await self._engine.whole(request))
+                for request in page.items
+            ]
             return Page(items=tuple(items), next_cursor=page.next_cursor)
 
         return Listing(read, limit, cursor)
@@ -462,6 +470,7 @@ class Client:
         return await self._steer(c.RetryRun(by or self.person, again), filter)
 
     async def _steer(self, command: c.ControlCommand, filter: dict[str, Any]) -> list[BulkResult]:
+        """Apply a command to all runs that match the filter, and return a result for each."""
         limit, cursor = filter.pop("limit", None), filter.pop("cursor", None)
         reject_empty(filter)
         runs = await Selector(self._engine, command, self._in_real_time(filter_of(**filter))).all(limit, cursor)
@@ -567,8 +576,8 @@ class Client:
         if isinstance(older_than, datetime):
             older_than = self._real_bound(older_than)
         pruned = await self._prune(older_than, workflow, label, started)
-        for left in pruned.remaining:
-            logging.getLogger("osprotocol").log(logging.WARNING if label else logging.INFO, "prune: %s", left)
+        for remaining in pruned.remaining:
+            logging.getLogger("osprotocol").log(logging.WARNING if label else logging.INFO, "prune: %s", remaining)
         return pruned.runs
 
     async def _prune(
@@ -578,6 +587,7 @@ class Client:
         label: Labels | None,
         started: bool,
     ) -> Removed:
+        """Validate the arguments of `prune`, delete the runs, and return what was removed and what remains."""
         if not isinstance(older_than, datetime | timedelta):
             seconds = older_than
             older_than = given_span(seconds, "older_than", "a datetime, a timedelta or a number of seconds")
@@ -585,12 +595,12 @@ class Client:
                 raise InvalidOptionError("older_than", f"must be at least 0 seconds, not {seconds}")
         if isinstance(older_than, datetime) and older_than.tzinfo is None:
             raise InvalidOptionError("older_than", "a datetime needs a time zone; add tzinfo, for example datetime.UTC")
-        only = filter_of(None, workflow, label, None)
-        if label is not None and not only.labels:
+        run_filter = filter_of(None, workflow, label, None)
+        if label is not None and not run_filter.labels:
             raise InvalidOptionError("label", "is empty; name a label, or leave it out to prune runs with any labels")
         # An engine that was written for an earlier release need not inherit from `Engine`.
         prune = getattr(self._engine, "prune_and_report", partial(Engine.prune_and_report, self._engine))
-        return await prune(older_than, only, started)
+        return await prune(older_than, run_filter, started)
 
     async def backup(self, target: str | Path) -> None:
         """Copy the whole database to a new file. Workers can keep running.
@@ -676,12 +686,14 @@ def create_runs(workflow: OneArgument[T, Any], inputs: Iterable[T]) -> list[Run[
     if not hasattr(workflow, "create_run"):
         check_workflow(workflow)
     runs: list[Run[Any]] = []
-    for number, one in enumerate(inputs):
+    for number, argument in enumerate(inputs):
         if number == limits.MANY_STARTS:
             raise LimitExceededError("inputs of start_many", number + 1, "MANY_STARTS", limits.MANY_STARTS)
         try:
             # An input is data, which `Workflow.create_run` might take for options.
-            runs.append(Run(workflow, (one,), {}) if isinstance(workflow, Workflow) else workflow.create_run(one))
+            runs.append(
+                Run(workflow, (argument,), {}) if isinstance(workflow, Workflow) else workflow.create_run(argument)
+            )
         except InvalidValueError as error:
             raise InvalidValueError(f"input {number} of start_many", error.problems) from None
     return in_key_order(runs, inputs)

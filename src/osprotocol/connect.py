@@ -1,4 +1,9 @@
-"""`connect`: from a URL to a client of a database or a server; `run`: for scripts without an event loop."""
+"""`connect`, which turns a URL into a client, and `run`, which executes a workflow from a script.
+
+`connect` only validates its arguments. The engine is imported and opened when the client opens: an `EmbeddedEngine` for
+a SQLite file or a PostgreSQL URL, and an `HttpEngine` for a server. Most imports are inside functions, because ``import
+osprotocol`` must load neither pydantic nor an engine.
+"""
 
 from __future__ import annotations
 
@@ -64,6 +69,7 @@ class _TestHost(Protocol):
 
 
 _test_hosts: list[_TestHost] = []
+"""The active ``osp`` fixtures. The last may take over a client that the application under test connects."""
 
 
 @_compat.also_accepts(_compat.connect_hooks)
@@ -144,14 +150,27 @@ def connect_hooked(
     log_level: int = logging.INFO,
     token: str | None = None,
 ) -> Client:
-    """As `connect`, with what only tests and `osp` choose.
+    """Return a client like `connect`, with further settings that only tests and the command `osp` choose.
 
-    That is the source of time, that of randomness, how long a waiting run stays in memory (0 unwinds it at every
-    wait), and the `selected` workflows, if the worker is to execute only those and the child runs that they start.
-    Only a worker with the `purpose` of a service stores declared schedules. One for a test serves all queues.
-    A step process is replaced after `recycle` calls. At most `threads` sync steps execute at once. The queues in
-    `declared` need no workflow that names them. With `rotates_queues`, the queues take turns, whichever has the oldest
-    run.
+    Args:
+        url: as in `connect`.
+        clock: the source of time. Default: the system's clock, or that of the PostgreSQL server.
+        ids: the source of ids and other randomness.
+        linger_ms: how long a waiting run stays claimed and in memory. 0 parks it at every wait.
+        selected: the worker executes only these workflows, and the child runs that they start. None means all.
+        recycle: a step process is replaced after this many calls.
+        threads: the most sync steps that execute at once.
+        declared: queues that the worker may serve without a warning, although no workflow names them.
+        rotates_queues: whether the queues take turns, whichever of them has the oldest run.
+        purpose: only a ``service`` stores declared schedules. A ``one-off`` warns of queues that have no worker. A
+            ``test`` serves all queues by default.
+        worker: as in `connect`.
+        queues: as in `connect`.
+        concurrency: as in `connect`.
+        grace: as in `connect`.
+        durability: as in `connect`.
+        log_level: as in `connect`.
+        token: as in `connect`.
     """
     from osprotocol.client import Client
 
@@ -170,7 +189,7 @@ def connect_hooked(
     if token is not None:
         raise InvalidOptionError("token", "is only for a server; a database needs no token")
 
-    here, grace_ms = Path.cwd(), span_ms(grace, "connect.grace") or 0
+    cwd, grace_ms = Path.cwd(), span_ms(grace, "connect.grace") or 0
 
     async def open_engine() -> Engine:
         check_embedded(on_postgres=is_postgres(address or ""))
@@ -183,7 +202,7 @@ def connect_hooked(
         serves_all = purpose == "test" and queues is None
         served = None if serves_all else chosen_queues(queues, "queues")
         warn_of_undeclared(served or frozenset(), {*known_queues(), *declared})
-        shown, path, backend, time = _backend_of(address, here)
+        display_url, path, backend, default_clock = _backend_of(address, cwd)
         client._target = Target(address if address is not None and is_postgres(address) else f"sqlite:{path}")
         engine = EmbeddedEngine(
             path,
@@ -191,7 +210,7 @@ def connect_hooked(
             durability=durability,
             concurrency=concurrency,
             threads=threads,
-            clock=clock or time,
+            clock=clock or default_clock,
             ids=ids,
             linger_ms=linger_ms,
             grace_ms=grace_ms,
@@ -205,7 +224,7 @@ def connect_hooked(
         engine.worker.stores_schedules = purpose == "service"
         engine.reporter.watches_queues = purpose == "one-off"
         if url is not None:
-            engine.notices.command = f"osp --db {system.quote(shown)}"
+            engine.notices.command = f"osp --db {system.quote(display_url)}"
         try:
             await engine.begin(worker=worker, log_level=log_level)
         except BaseException:
@@ -216,7 +235,9 @@ def connect_hooked(
         return engine
 
     async def open_or_join() -> Engine:
-        host = _test_host_for(address, here, is_default=url is None) if clock is None else None
+        # Under the fixture ``osp``, an application's client may join the test's database. The test's own client has a
+        # clock.
+        host = _test_host_for(address, cwd, is_default=url is None) if clock is None else None
         if host is None:
             return await open_engine()
         work = {"worker": worker, "queues": queues, "selected": selected, "declared": declared, "purpose": purpose}
@@ -237,14 +258,16 @@ def _watch_log(database: Database) -> None:
         database.measure_log = partial(held_log_bytes, database.path)
 
 
-def _test_host_for(address: str | None, here: Path, *, is_default: bool) -> _TestHost | None:
+def _test_host_for(address: str | None, cwd: Path, *, is_default: bool) -> _TestHost | None:
+    """Return the fixture that takes over a client with this address, or None."""
     if not _test_hosts:
         return None
-    path = None if address is None or is_postgres(address) else here / path_of(address)
+    path = None if address is None or is_postgres(address) else cwd / path_of(address)
     return _test_hosts[-1] if _test_hosts[-1].takes(path, is_default=is_default) else None
 
 
 def _check_database(address: str) -> None:
+    """Reject an address that is neither a valid path nor a valid PostgreSQL URL."""
     if not is_postgres(address):
         check_path(address)
         return
@@ -253,19 +276,22 @@ def _check_database(address: str) -> None:
 
 
 def _address_of_worker() -> str | None:
-    """In a step or a callback, return the worker's database: no worker may ever look at the default one."""
-    known = current.connected() if running.get() is not None or callback_labels.get() is not None else None
-    return known.target.url if known and known.target and not is_server(known.target.url) else None
+    """In a step or a callback, return the address of the worker's database; otherwise None.
+
+    A client that is connected there without a URL uses it, because the default database may have no worker.
+    """
+    connected = current.connected() if running.get() is not None or callback_labels.get() is not None else None
+    return connected.target.url if connected and connected.target and not is_server(connected.target.url) else None
 
 
 def target_of(url: str | None, token: str | None) -> Target:
-    """Return where `connect` leads with these arguments, in the current environment and working directory."""
+    """Return the database or server that `connect` would use, in the current environment and working directory."""
     address = default_address() if url is None else url
     if address and is_server(address):
         from osprotocol._http.address import find_token
 
-        signed = find_token(token)
-        return Target(address, None if signed is None else signed.secret)
+        credential = find_token(token)
+        return Target(address, None if credential is None else credential.secret)
     if address and is_postgres(address):
         return Target(address)
     check_sqlite()
@@ -277,25 +303,28 @@ def target_of(url: str | None, token: str | None) -> Target:
     return Target(f"sqlite:{find_database(Path.cwd())}")
 
 
-def _backend_of(address: str | None, here: Path) -> tuple[str, Path, Backend, Clock]:
-    """What is below the engine, a file or a database that several machines share, and how it is shown to people."""
+def _backend_of(address: str | None, cwd: Path) -> tuple[str, Path, Backend, Clock]:
+    """Return a database's address for display, the path of its file, its backend, and its clock.
+
+    For PostgreSQL, the path is empty. An `address` of None means the default database.
+    """
     if address is not None and is_postgres(address):
         from osprotocol._postgres.backend import PostgresBackend
         from osprotocol._postgres.clock import ServerClock
         from osprotocol._postgres.connections.address import parse_address
         from osprotocol._transfer import save
 
-        there = parse_address(address)
-        return there.display_url, Path(), PostgresBackend(there, save), ServerClock()
+        postgres = parse_address(address)
+        return postgres.display_url, Path(), PostgresBackend(postgres, save), ServerClock()
     from osprotocol._sqlite.backend import SqliteBackend
     from osprotocol._sqlite.database import find_database
 
-    path = find_database(here) if address is None else here / path_of(address)
+    path = find_database(cwd) if address is None else cwd / path_of(address)
     if address is not None:
         _warn_of_root(address, path)
-    is_default = address in (None, f"sqlite:{here / '.osp' / 'runs.db'}")  # blocking calls spell the default out
+    is_default = address in (None, f"sqlite:{cwd / '.osp' / 'runs.db'}")  # blocking calls spell the default out
     if is_default:
-        warn_of_unread_url(here, path)
+        warn_of_unread_url(cwd, path)
     return address or str(path), path, SqliteBackend(), SystemClock()
 
 
@@ -316,12 +345,12 @@ def _connect_to_server(url: str, token: str | None, clock: Clock | None, ids: Id
     from osprotocol._http.address import find_token, read_address
     from osprotocol.client import Client
 
-    address, signed = read_address(url), find_token(token)
+    address, credential = read_address(url), find_token(token)
 
     async def open_engine() -> Engine:
         from osprotocol._http.engine import HttpEngine
 
-        engine = HttpEngine(address, signed, clock=clock, ids=ids)
+        engine = HttpEngine(address, credential, clock=clock, ids=ids)
         engine.notices.command = f"osp --url {system.quote(address.url)}"
         try:
             await engine.begin()
@@ -355,7 +384,7 @@ def shown_url(address: str) -> str:
 
 
 def check_path(address: str) -> None:
-    """Reject what is meant as a URL, before a file of that name is made."""
+    """Reject a mistyped URL, so that no file of that name is created."""
     path_of(address)
 
 
@@ -366,6 +395,7 @@ def require_postgres() -> None:
 
 
 def _has_stopped(engine: Engine) -> None:
+    """Stop forwarding signals to an engine whose client has closed."""
     from osprotocol._engine.signals import unregister_engine
 
     unregister_engine(engine)

@@ -1,4 +1,8 @@
-"""`Context`: what a workflow does durable things with, and `current_step`: what a step knows of itself."""
+"""`Context`, through which a workflow does everything durable, and the functions that find the running code.
+
+This file holds the public signatures and docstrings, except those of `wait_for_approval` and `wait_for_input`, which
+`Context` inherits. `_runtime/operations/context.py` implements them all.
+"""
 
 from __future__ import annotations
 
@@ -74,7 +78,7 @@ class Context(ContextRequests):
 
     @property
     def _starters(self) -> tuple[str, ...]:
-        """Who started the run."""
+        """The names of the people who started the run."""
         return ()
 
     @property
@@ -628,10 +632,10 @@ def current_context() -> Context:
     Raises:
         NoClientError: no workflow is running here, or the code belongs to a step.
     """
-    found = running.get()
-    if isinstance(found, OwnCode):
-        return found.context
-    if found is None:
+    caller = running.get()
+    if isinstance(caller, OwnCode):
+        return caller.context
+    if caller is None:
         advice = "call it in a workflow, or in code that ctx.host(...) runs"
         raise NoClientError("current_context() was called outside a workflow")._advising(advice)
     advice = "use current_step() there, or move the call to the workflow"
@@ -653,11 +657,11 @@ def current_step() -> CurrentStep:
     Raises:
         NoClientError: no step is running here.
     """
-    found = running.get()
-    if not isinstance(found, CurrentStep):
+    caller = running.get()
+    if not isinstance(caller, CurrentStep):
         advice = (
             "call it in a task, or in a function that ctx.step(...) runs; "
             "if a step starts threads, call it in the step itself, and pass the result to them"
         )
         raise NoClientError("current_step() was called outside a step")._advising(advice)
-    return found
+    return caller

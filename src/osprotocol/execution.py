@@ -1,4 +1,9 @@
-"""`Execution`: the handle to a started run."""
+"""`Execution`: the handle to a started run.
+
+The engine calls `_on_update` with an `Update` whenever the run changes. The handle keeps the newest update, so its
+properties need no query, and wakes the tasks that wait for the run's end. The methods that control the run send a
+command through `_execute`. Those that answer or add requests are in `_client/execution_requests.py`.
+"""
 
 from __future__ import annotations
 
@@ -47,11 +52,11 @@ from osprotocol.workflow import OwnCode, Workflow, known_workflows, running
 R_co = TypeVar("R_co", covariant=True)
 
 _NOT_YET: Any = None
-"""What a handle has heard of its run while `start` or `get` makes it."""
+"""The value of `Execution._update` until the first update arrives, while `start` or `get` creates the handle."""
 
 
 class _Result(Generic[R_co]):
-    """What `execution.result` gives: awaitable any number of times, by any number of tasks; called, a coroutine."""
+    """The value of `Execution.result`. Any tasks may await it any number of times; calling it returns a coroutine."""
 
     __slots__ = ("_execution",)
 
@@ -76,10 +81,15 @@ class Execution(ExecutionRequests, Generic[R_co]):
         self._engine = engine
         self._workflow = workflow
         self._update: Update = _NOT_YET
+        # The stored JSON of the result, once an update has carried it.
         self._value: str | None = None
+        # One future for each task that waits for the run's end.
         self._waiting: tuple[asyncio.Future[None], ...] = ()
+        # Whether the engine has stopped sending updates, because the run was deleted or the client closed.
         self._is_gone = False
+        # False after a start in the caller's transaction, until a read has found the run.
         self._is_committed = True
+        # The queues of the open `_listening` blocks.
         self._interested: tuple[asyncio.Queue[Update], ...] = ()
 
     @staticmethod
@@ -93,11 +103,13 @@ class Execution(ExecutionRequests, Generic[R_co]):
         return execution
 
     def _begin(self, update: Update) -> None:
-        # While the run was read, the handle may have been told of something newer, or of something older.
+        """Take the update that the engine returned when the handle was created."""
+        # While the run was being read, the listener may already have received a newer or an older update.
         if self._update is _NOT_YET or update.event > self._update.event:
             self._on_update(update)
 
     def _on_update(self, update: Update | None) -> None:
+        """Take a change of the run, and wake the tasks that wait for it. None means that no more updates will come."""
         if update is None:
             self._is_gone = True
             self._wake()
@@ -106,9 +118,10 @@ class Execution(ExecutionRequests, Generic[R_co]):
             return
         self._is_gone = False
         if self._update is not _NOT_YET and update.event < self._update.event:
+            # An update with a lower event number is stale, unless a failover of the database has lost the later events.
             is_rewound = not self.status.is_final and (update.may_rewind or update.status.is_final)
             if not is_rewound:
-                return  # it was on its way while a newer one came
+                return  # a newer update has overtaken it
         self._update = update
         if update.result is not None:
             self._value = update.result
@@ -121,19 +134,19 @@ class Execution(ExecutionRequests, Generic[R_co]):
 
     @contextmanager
     def _listening(self) -> Iterator[asyncio.Queue[Update]]:
-        """Whatever happens to the run inside."""
+        """Yield a queue that receives every update of the run until the block ends."""
         queue: asyncio.Queue[Update] = asyncio.Queue()
         self._interested = (*self._interested, queue)
         try:
             yield queue
         finally:
-            self._interested = tuple(one for one in self._interested if one is not queue)
+            self._interested = tuple(other for other in self._interested if other is not queue)
 
     def _tell_attention(self, update: Update) -> None:
-        """Whoever awaits a run that nobody may look after is told that it waits for attention, or a child of it."""
-        asked = update.requests()
-        waits = [(update.run_id, one.id, one.prompt) for one in asked if one.kind == "attention"]
-        for run_id, request_id, prompt in waits if asked else update.attention_below():
+        """Alert the process that awaits the run if the run or a child needs attention, which nobody else may notice."""
+        requests = update.requests()
+        waits = [(update.run_id, request.id, request.prompt) for request in requests if request.kind == "attention"]
+        for run_id, request_id, prompt in waits if requests else update.attention_below():
             self._engine.notices.needs_attention(run_id, request_id, prompt)
 
     def _wake(self) -> None:
@@ -297,11 +310,15 @@ class Execution(ExecutionRequests, Generic[R_co]):
         return self.status
 
     async def _finished(self, *, has_timeout: bool = False) -> None:
+        """Wait until the run has ended, and its callbacks in this process have been called.
+
+        `has_timeout` says that the caller stops waiting by itself, so the test client need not watch for a stuck run.
+        """
         if not self._is_committed:
             await self._check_committed()
         while self._update.status not in FINAL_STATUSES:
             if self._is_gone:
-                # This says why: it was deleted, or the client is closed. If it is there after all, it is watched again.
+                # This raises if the run was deleted or the client is closed. Otherwise it subscribes to the run again.
                 self._on_update(await self._engine.get(self.id, self._on_update))
                 continue
             if not self._waiting and self._update.status is RunStatus.AWAITING:
@@ -323,7 +340,7 @@ class Execution(ExecutionRequests, Generic[R_co]):
         await self._engine.settled(self._update.run_id)
 
     async def _check_committed(self) -> None:
-        """Refuse to wait for what the caller's own transaction keeps from beginning."""
+        """Raise `UncommittedRunError` instead of waiting for a run that the caller's open transaction holds back."""
         try:
             await self.refresh()
         except RunNotFoundError:
@@ -331,6 +348,7 @@ class Execution(ExecutionRequests, Generic[R_co]):
         self._is_committed = True
 
     async def _result(self) -> R_co:
+        """Wait for the run's end, and return its result or raise its error."""
         self._engine.notices.await_result(self._update.run_id)
         try:
             await self._finished()
@@ -343,9 +361,10 @@ class Execution(ExecutionRequests, Generic[R_co]):
             value = self._value
             if value is None:
                 raise CorruptDatabaseError(f"journal of run {self.id}", "the record of its result is damaged")
+            # A large result is stored separately. If the placeholder cannot be expanded here, read it from the engine.
             data = expand_placeholder(value)
-            if data is value and (found := large_value_in(value)) is not None:
-                data = await self._read(found.digest)
+            if data is value and (large := large_value_in(value)) is not None:
+                data = await self._read(large.digest)
             output: R_co = (Codec(Any, "result") if self._workflow is None else self._workflow.output).load(data)
             return output
         raise error_of(self.snapshot)
@@ -362,6 +381,7 @@ class Execution(ExecutionRequests, Generic[R_co]):
         return decode(await self._read(large.digest))
 
     async def _read(self, digest: str) -> bytes:
+        """Return the stored JSON of a large value of the run."""
         return b"".join([part async for part in self._engine.read_value(self.id, digest)])
 
     async def steps(self) -> list[StepRecord]:
@@ -409,10 +429,10 @@ class Execution(ExecutionRequests, Generic[R_co]):
         Args:
             after: the `number` of the last event that you have. Default: read from the start.
         """
-        found = cast("AsyncGenerator[Event]", self._engine.events(self.id, after))
-        async with contextlib.aclosing(found):
-            async for event in found:
-                if event.number > self._update.event:  # read before we were told of it
+        events = cast("AsyncGenerator[Event]", self._engine.events(self.id, after))
+        async with contextlib.aclosing(events):
+            async for event in events:
+                if event.number > self._update.event:  # the event has arrived before its update
                     with contextlib.suppress(OSProtocolError):
                         await self.refresh()
                 yield await self._engine.whole(event)
@@ -423,9 +443,9 @@ class Execution(ExecutionRequests, Generic[R_co]):
         It starts with what the running steps have already sent. When `part.ended` is true, drop the parts of that step:
         its result replaces them, or the step runs again. There is no backpressure: a slow reader misses parts.
         """
-        found = cast("AsyncGenerator[Part]", self._engine.parts(self.id))
-        async with contextlib.aclosing(found):
-            async for part in found:
+        parts = cast("AsyncGenerator[Part]", self._engine.parts(self.id))
+        async with contextlib.aclosing(parts):
+            async for part in parts:
                 yield part
 
     async def stream(self, after: str | None = None) -> AsyncIterator[StreamItem]:
@@ -458,6 +478,7 @@ class Execution(ExecutionRequests, Generic[R_co]):
     # ------------------------------------------------------------------ steering
 
     async def _execute(self, command: c.Command) -> Any:
+        """Send a command to the run, take the resulting update, and return the command's reply."""
         update = await execute(self._engine, self.id, command)
         self._on_update(update)
         return update.reply
@@ -544,6 +565,7 @@ class Execution(ExecutionRequests, Generic[R_co]):
         """
         with self._listening() as queue:
             command = c.Cancel(by or self._engine.person, check_text(reason, "reason"), graceful)
+            # The reply "asked" means that the run's `before_cancel` has yet to allow or veto the cancel.
             if await self._execute(command) == "asked":
                 await Verdict(queue).wait()
         return "cancelled" if self.status is RunStatus.CANCELLED else "cancelling"
@@ -595,11 +617,12 @@ class Execution(ExecutionRequests, Generic[R_co]):
         return await self._take_over("fork", after_step, False, by)
 
     async def _take_over(self, kind: str, after_step: str | None, again: bool, by: str | None) -> Execution[R_co]:
+        """Start the successor of the run, and return its handle. `kind` is ``retry`` or ``fork``."""
         execution: Execution[R_co] = Execution(self._engine, self._workflow)
         listener = execution._on_update
         execution._begin(await self._engine.take_over(self.id, kind, after_step, listener, again=again, by=by))
         if self.status.is_final or self.snapshot.successor != execution.id:
-            await self.refresh()  # nobody watches a run that has ended
+            await self.refresh()  # a final run gets no updates, so read its new `successor`
         return execution
 
     # ----------------------------------------------------------------- answering

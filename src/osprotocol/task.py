@@ -1,4 +1,8 @@
-"""`@task`: one function as a workflow of one step."""
+"""`@task`: one function as a workflow of one step.
+
+A `Task` is a `Workflow` whose function is generated, and only calls ``ctx.step`` with the user's function. The engine
+therefore stores, schedules and retries a task like any other workflow.
+"""
 
 from __future__ import annotations
 
@@ -42,6 +46,7 @@ _CELERY_METHODS = {
     "retry": "set @task(retry=3), and raise an exception or RetryLater(...)",
     "request": "use current_step()",
 }
+"""What to write instead of each attribute of a Celery task, for the message of the `AttributeError`."""
 
 
 class Task(Workflow[P, R], Generic[P, R, C]):
@@ -53,8 +58,10 @@ class Task(Workflow[P, R], Generic[P, R, C]):
     _has_old_forms = False
     _first_argument = 0
     _blocking: ClassVar[Callable[[], Any]]
+    """`osprotocol.blocking`. Its package imports this module, and sets this attribute."""
 
     def __init__(self, function: Callable[..., Any], step_options: dict[str, Any], **settings: Any) -> None:
+        # If `@task` is above `@step`, use the function inside, and start from the options of that step.
         marked: StepDefinition | None = getattr(function, "__osp_step__", None)
         if marked is not None and marked.marked is function:
             function = marked.function
@@ -75,6 +82,7 @@ class Task(Workflow[P, R], Generic[P, R, C]):
         super().__init__(run_step, name=name, **settings)
 
     def _check(self, function: Callable[..., Any]) -> None:
+        """Reject a function that expects a `Context`, ``self`` or ``cls``, and set `_annotations`."""
         self._annotations = Annotations(function)
         for first in parameters_of(function)[:1]:
             if self._annotations.resolvable(first.name).get(first.name) is Context:
@@ -83,10 +91,10 @@ class Task(Workflow[P, R], Generic[P, R, C]):
                 problem = f"a task cannot take {first.name!r}; define it as a function, and use current_step() in it"
                 raise WorkflowDefinitionError(self.name, problem)
 
-    def _make_parameters(self, found: list[inspect.Parameter], types: dict[str, Any]) -> Parameters:
+    def _make_parameters(self, inputs: list[inspect.Parameter], types: dict[str, Any]) -> Parameters:
         from osprotocol._definition.call_parameters import CallParameters
 
-        return CallParameters(self.name, found, types, is_decorated=hasattr(self._step.function, "__wrapped__"))
+        return CallParameters(self.name, inputs, types, is_decorated=hasattr(self._step.function, "__wrapped__"))
 
     def _make_output(self) -> Codec[Any]:
         return super()._make_output() if self._step.options.codec is None else self._step.result
@@ -98,11 +106,12 @@ class Task(Workflow[P, R], Generic[P, R, C]):
             WorkflowDefinitionError: a workflow called it; every replay would call it again.
         """
         __tracebackhide__ = True
+        # With a context as the first argument, this is `Workflow.__call__`: it executes the function as a step.
         is_workflow_call = bool(args) and isinstance(args[0], Context)
-        if not is_workflow_call and isinstance(own := running.get(), OwnCode):
+        if not is_workflow_call and isinstance(caller := running.get(), OwnCode):
             advice = f"write 'await ctx.run({self.function.__name__}, ...)', or use ctx.start"
             problem = f"it was called directly, so every replay would run it again; {advice}"
-            raise own.misused(WorkflowDefinitionError(self.name, problem))
+            raise caller.misused(WorkflowDefinitionError(self.name, problem))
         self._note_direct_call()
         function: Callable[..., Any] = self.function if is_workflow_call else self._step.function
         if is_workflow_call or running.get() is None:
@@ -131,7 +140,7 @@ class Task(Workflow[P, R], Generic[P, R, C]):
         handle: BlockingExecution[R] = Task._blocking().start(self, *args, **kwargs)
         return handle
 
-    if not TYPE_CHECKING:  # for a type checker every name would be there
+    if not TYPE_CHECKING:  # a type checker that saw this method would accept every attribute
 
         def __getattr__(self, name: str) -> Any:
             advice = _CELERY_METHODS.get(name)

@@ -1,4 +1,10 @@
-"""`@workflow` and `@step`: plain functions that become durable."""
+"""The decorators `@workflow` and `@step`, the class `Workflow`, and the registry of this process's workflows.
+
+Decorating executes nothing. `@step` attaches a `StepDefinition` to a wrapper of the function, and `Context.step` finds
+that definition with `step_definition`. `@workflow` registers a `Workflow` under its name, by which a worker finds the
+code of a stored run. The runtime sets `running`, so that a wrapper can tell a call from a workflow's own code, which
+the journal would miss, from an ordinary call.
+"""
 
 from __future__ import annotations
 
@@ -85,12 +91,12 @@ _POSITIONAL = (inspect.Parameter.POSITIONAL_ONLY, inspect.Parameter.POSITIONAL_O
 
 @dataclass(frozen=True, slots=True)
 class OwnCode:
-    """A workflow's own code, outside of its steps.
+    """The value of `running` while a workflow's own code executes, outside of its steps.
 
     Attributes:
-        context: of its run.
-        misused: tells the run what the code did wrong, whatever becomes of the error.
-        run_id: as `Context.id`, but reading it does not count as a use by the code.
+        context: the context of the run.
+        misused: reports an error to the run, so that it counts even if the code catches it. Returns the error.
+        run_id: the same as `Context.id`, but reading it does not count as a use of the id by the code.
     """
 
     context: Context
@@ -98,12 +104,12 @@ class OwnCode:
     run_id: str | None = None
 
     def refuse(self, function: Callable[..., Any]) -> UsageError:
-        """The error for a step that is called as a function: the journal would not know of it."""
+        """Report and return the error for a step that is called as a plain function, which the journal would miss."""
         return self.misused(DirectCallError(getattr(function, "__name__", "step")))
 
 
 running: ContextVar[OwnCode | CurrentStep | None] = ContextVar("osprotocol_running", default=None)
-"""What of a run executes here; None everywhere else."""
+"""Which code of a run is executing: the workflow's own code, or a step. None outside of runs."""
 
 
 @overload
@@ -186,7 +192,10 @@ def step(function: Any = None, /, **options: Any) -> Any:
 
 
 def mark_step(function: Callable[..., Any], options: StepOptions, is_task_kept: bool | None = None) -> Any:
-    """Return the function as a step with these options."""
+    """Return a wrapper of the function that carries its `StepDefinition`, and has the method `with_options`.
+
+    `is_task_kept` is only for the step of a task; see `StepDefinition`.
+    """
     check_step(function, options)
     if options.transaction is not None:
         others = {"process": options.process, "at_most_once": options.at_most_once}
@@ -202,14 +211,19 @@ def mark_step(function: Callable[..., Any], options: StepOptions, is_task_kept: 
 
 
 def _with_options(function: Callable[..., Any], options: StepOptions, /, **changes: Any) -> Any:
-    given = step_options({name: value for name, value in changes.items() if value is not None})
-    if "limit" in given:  # calls that only have names of their own still share it
-        given["limit"] = named_step_limit(given["limit"], options.name, _workflows.values())
-    return mark_step(function, replace(options, **given))
+    """Implement `Step.with_options`. An option that is None keeps its value."""
+    changed_options = step_options({name: value for name, value in changes.items() if value is not None})
+    if "limit" in changed_options:  # name it after the original step, so that renamed copies share it
+        changed_options["limit"] = named_step_limit(changed_options["limit"], options.name, _workflows.values())
+    return mark_step(function, replace(options, **changed_options))
 
 
 def _plain(function: Callable[..., Any], options: StepOptions) -> Callable[..., Any]:
-    """The same function to call, except in a workflow's own code: `ctx.step` calls the one inside."""
+    """Wrap a step function for direct calls, which raise in a workflow's own code.
+
+    `Context.step` bypasses the wrapper. In another step, the call executes without its options, so the wrapper lets
+    that step warn of it.
+    """
 
     def check_caller(args: tuple[Any, ...], kwargs: dict[str, Any]) -> AbstractContextManager[None]:
         __tracebackhide__ = True
@@ -242,17 +256,21 @@ def _plain(function: Callable[..., Any], options: StepOptions) -> Callable[..., 
 
 
 def step_definition(function: Callable[..., Any]) -> StepDefinition:
-    """What `ctx.step` needs to know of a function, decorated or not."""
-    found: StepDefinition | None = getattr(function, "__osp_step__", None)
-    if found is not None:
-        if found.marked is function:
-            return found
-        if isinstance(function, MethodType) and found.marked == function.__func__:
+    """Return the definition of a callable that `Context.step` was given, with or without `@step`.
+
+    Raises:
+        WorkflowDefinitionError: it is a workflow, or is not callable.
+    """
+    definition: StepDefinition | None = getattr(function, "__osp_step__", None)
+    if definition is not None:
+        if definition.marked is function:
+            return definition
+        if isinstance(function, MethodType) and definition.marked == function.__func__:
             # A method's step belongs to the class; the call is one of the object.
-            return found.of_method(MethodType(found.function, function.__self__))
-        if found.marked == function:  # a static method
-            return found
-        return replace(found, function=function, is_async=is_async(function))  # below another decorator
+            return definition.of_method(MethodType(definition.function, function.__self__))
+        if definition.marked == function:  # a static method
+            return definition
+        return replace(definition, function=function, is_async=is_async(function))  # another decorator wraps it
     if isinstance(function, Workflow):
         raise WorkflowDefinitionError(function.name, "is a workflow, not a step; use ctx.run(...)")
     if not callable(function):
@@ -330,6 +348,7 @@ class Workflow(Generic[P, R]):
         self.schedule = declared_rule(self.name, schedule, zone, parameters_of(function)[first:])
 
     def _check(self, function: Callable[..., Any]) -> None:
+        """Reject a function that cannot be a workflow, and set `_annotations`. `Task` overrides this."""
         if not inspect.iscoroutinefunction(function):
             raise WorkflowDefinitionError(self.name, "a workflow must be an 'async def' function")
         parameters = parameters_of(function)
@@ -338,30 +357,33 @@ class Workflow(Generic[P, R]):
             raise WorkflowDefinitionError(self.name, f"it has no context parameter; {advice}")
         self._annotations = Annotations(function)
         first, *others = parameters
-        kind = self._annotations.resolvable(first.name).get(first.name)
-        if kind is not None and getattr(kind, "__name__", "") != "Context" and kind is not Any:
-            raise WorkflowDefinitionError(self.name, f"its first parameter is {kind!r}, not a Context; {advice}")
-        for one in others:
-            if one.kind in (inspect.Parameter.VAR_POSITIONAL, inspect.Parameter.VAR_KEYWORD):
+        annotation = self._annotations.resolvable(first.name).get(first.name)
+        if annotation is not None and getattr(annotation, "__name__", "") != "Context" and annotation is not Any:
+            raise WorkflowDefinitionError(self.name, f"its first parameter is {annotation!r}, not a Context; {advice}")
+        for parameter in others:
+            if parameter.kind in (inspect.Parameter.VAR_POSITIONAL, inspect.Parameter.VAR_KEYWORD):
                 raise WorkflowDefinitionError(
-                    self.name, f"a workflow cannot have {one}, because its arguments are stored by name"
+                    self.name, f"a workflow cannot have {parameter}, because its arguments are stored by name"
                 )
 
     @functools.cached_property
     def parameters(self) -> Parameters:
         """Stores and restores the arguments. Annotations are resolved on first use, so forward references work."""
-        found, resolve = parameters_of(self.function)[self._first_argument :], self._annotations.resolve
-        types = {one.name: resolve(one.name, f"parameter {one.name!r} of workflow {self.name!r}") for one in found}
+        inputs, resolve = parameters_of(self.function)[self._first_argument :], self._annotations.resolve
+        types = {
+            parameter.name: resolve(parameter.name, f"parameter {parameter.name!r} of workflow {self.name!r}")
+            for parameter in inputs
+        }
         self.output  # noqa: B018 - a result that cannot be stored is known before the first effect
-        parameters = self._make_parameters(found, types)
+        parameters = self._make_parameters(inputs, types)
         parameters.strict = self.strict
         return parameters
 
-    def _make_parameters(self, found: list[inspect.Parameter], types: dict[str, Any]) -> Parameters:
+    def _make_parameters(self, inputs: list[inspect.Parameter], types: dict[str, Any]) -> Parameters:
         from osprotocol._definition.parameters import Parameters
 
-        defaults = {one.name: one.default for one in found if one.default is not one.empty}
-        return Parameters(self.name, types, defaults, sum(one.kind is one.POSITIONAL_ONLY for one in found))
+        defaults = {each.name: each.default for each in inputs if each.default is not each.empty}
+        return Parameters(self.name, types, defaults, sum(each.kind is each.POSITIONAL_ONLY for each in inputs))
 
     @functools.cached_property
     def output(self) -> Codec[Any]:
@@ -374,7 +396,7 @@ class Workflow(Generic[P, R]):
 
     @functools.cached_property
     def _input_code(self) -> str:
-        """As `code`, and changes with the types of the parameters too: a version or a digest may not cover them."""
+        """`code` plus a checksum of the input's JSON Schema, because a version or a digest may not cover the types."""
         try:
             schema = repr(self.parameters.schema)
         except Exception:  # noqa: BLE001 - whoever starts or executes a run gets that error
@@ -504,19 +526,19 @@ class Workflow(Generic[P, R]):
         Raises:
             InvalidOptionError: an option is not valid.
         """
-        given: dict[str, Any] = {"key": key, "timeout": timeout, "retry": retry, "cancel": cancel, "labels": labels}
-        given |= {"start_at": start_at, "limit": limit, "head_start": head_start, "budget": budget}
-        given |= {"connection": connection, "by": by, "on_status_change": on_status_change}
-        given |= {"on_complete": on_complete, "on_failed": on_failed, "expires": expires, "queue": queue}
+        keywords: dict[str, Any] = {"key": key, "timeout": timeout, "retry": retry, "cancel": cancel, "labels": labels}
+        keywords |= {"start_at": start_at, "limit": limit, "head_start": head_start, "budget": budget}
+        keywords |= {"connection": connection, "by": by, "on_status_change": on_status_change}
+        keywords |= {"on_complete": on_complete, "on_failed": on_failed, "expires": expires, "queue": queue}
         self.parameters  # noqa: B018 - the copy shares them
         changed = copy(self)
-        changed.run_options = run_options("with_options", options or None, given, self.run_options)
+        changed.run_options = run_options("with_options", options or None, keywords, self.run_options)
         if limit is not None:
             check_run_limit(changed.run_options.limit, self.name)
         return changed
 
     def _key_of(self, limit: Limit, data: bytes) -> str | None:
-        """Which line of a limit a run with this input is in, as the limit's key says."""
+        """Return the limit's key for a run with the stored input `data`; None if the limit has no key."""
         if limit.key_of is None:
             return limit.key
         args, kwargs = self.parameters.load(data.decode())
@@ -527,7 +549,7 @@ class Workflow(Generic[P, R]):
         return str(key)
 
     def _keyed(self, options: RunOptions, data: bytes) -> RunOptions:
-        """The options for a run with this input: the limit has the key itself, not the function that gives it."""
+        """Return the options with the limit's key function replaced by its result for `data`, which can be stored."""
         limit = options.limit
         if limit is None or limit.key_of is None:
             return options
@@ -540,6 +562,7 @@ class Workflow(Generic[P, R]):
         return await self.function(ctx, *args, **kwargs)
 
     def _note_direct_call(self) -> None:
+        """If a step calls this workflow as a plain function, let the step warn of the options that do not apply."""
         caller = running.get()
         if caller is None or isinstance(caller, OwnCode):
             return
@@ -547,8 +570,10 @@ class Workflow(Generic[P, R]):
             caller._note_limited_call(self.name, self._step.options.limit)
         if not caller._watches_direct_calls:
             return
-        lost = options_in_force(self.options, self.run_options, self._step and self._step.options, queue=self.queue)
-        caller._note_direct_call(getattr(self.function, "__name__", self.name), lost)
+        lost_options = options_in_force(
+            self.options, self.run_options, self._step and self._step.options, queue=self.queue
+        )
+        caller._note_direct_call(getattr(self.function, "__name__", self.name), lost_options)
 
     def __repr__(self) -> str:
         return f"<workflow {self.name}>"
@@ -653,10 +678,10 @@ _with_functions: set[str] = set()
 
 def register(defined: Workflow[P, R]) -> Workflow[P, R]:
     """Make a workflow known to the process. The same function defined again replaces the earlier one."""
-    known = _workflows.get(defined.name)
-    if known is not None and _origin(known) != _origin(defined):
-        raise DuplicateWorkflowError(defined.name, _origin(known), _origin(defined))
-    # Now, not when somebody asks: by then the file may be that of the next deployment.
+    earlier = _workflows.get(defined.name)
+    if earlier is not None and _origin(earlier) != _origin(defined):
+        raise DuplicateWorkflowError(defined.name, _origin(earlier), _origin(defined))
+    # Digest the source at definition, because later the file may be that of the next deployment.
     kinds: tuple[type, ...] = (Workflow, *Workflow.__subclasses__())
     defined._source_version, defined._source_version_by_former = editions_of(defined.function, defined.version, *kinds)
     defined.code = defined.version or defined._source_version
@@ -676,29 +701,29 @@ def _origin(defined: Workflow[..., Any]) -> str:
 
 
 def find_workflow(name: str) -> Workflow[..., Any]:
-    """The workflow of that name in this process.
+    """Return the workflow of that name in this process.
 
     Raises:
         UnknownWorkflowError: there is none.
     """
-    found = _workflows.get(name)
-    if found is None:
+    defined = _workflows.get(name)
+    if defined is None:
         raise UnknownWorkflowError(name, tuple(sorted(_workflows)))
-    return found
+    return defined
 
 
 def known_workflows() -> dict[str, Workflow[..., Any]]:
-    """The workflows of this process by name; the live mapping, not to be changed."""
+    """Return the workflows of this process by name. This is the registry itself, so do not change it."""
     return _workflows
 
 
 def known_queues() -> set[str]:
-    """The queues of this process's workflows."""
-    return {one.queue for one in tuple(_workflows.values())}
+    """Return the queues of this process's workflows."""
+    return {defined.queue for defined in tuple(_workflows.values())}
 
 
 def any_has_functions() -> bool:
-    """Whether a workflow of this process has functions in its options, such as callbacks."""
+    """Return whether a workflow of this process has functions in its options, such as callbacks."""
     for name in tuple(_with_functions):
         if (defined := _workflows.get(name)) is not None and defined.options.has_functions:
             return True
@@ -706,7 +731,7 @@ def any_has_functions() -> bool:
 
 
 def served_workflow(info: WorkflowInfo) -> Workflow[..., Any]:
-    """A workflow that only a server has: it takes and gives plain JSON, which the server judges."""
+    """Return a stand-in for a workflow that only a server has. It takes plain JSON, which the server validates."""
 
     async def elsewhere(ctx: Any) -> Any:
         raise NotImplementedError

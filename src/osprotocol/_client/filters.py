@@ -31,16 +31,16 @@ def filter_of(
     children: bool | None = None,
     arguments: str | None = None,
 ) -> Filter:
-    """The filter that the arguments of `Client.runs` make.
+    """Validate the arguments of `Client.runs`, and return them as a `Filter`.
 
     Raises:
-        InvalidOptionError: one makes no sense.
+        InvalidOptionError: an argument is not valid.
     """
-    chosen: Sequence[RunStatus | str] = () if status is None else ((status,) if isinstance(status, str) else status)
+    requested: Sequence[RunStatus | str] = () if status is None else ((status,) if isinstance(status, str) else status)
     try:
-        statuses = tuple(RunStatus(one) for one in chosen)
+        statuses = tuple(RunStatus(each) for each in requested)
     except ValueError as error:
-        names = ", ".join(one.value for one in RunStatus)
+        names = ", ".join(each.value for each in RunStatus)
         raise InvalidOptionError("status", f"{error}; use one of {names}") from None
     if arguments is not None and (type(arguments) is not str or not arguments.strip()):
         raise InvalidOptionError("arguments", f"must be a text to search for, not {arguments!r:.60}")
@@ -63,15 +63,16 @@ def filter_of(
 
 
 def _labels(label: Labels | None) -> Mapping[str, str]:
+    """Return labels as a mapping. They may also be given as ``"name=value"``, or as a list of such strings."""
     if label is None or isinstance(label, Mapping):
         return label or {}
-    pairs = [one.partition("=") for one in ((label,) if isinstance(label, str) else label)]
-    found: dict[str, str] = {}
+    pairs = [text.partition("=") for text in ((label,) if isinstance(label, str) else label)]
+    value_by_name: dict[str, str] = {}
     for name, sign, value in pairs:
         if not sign or not name:
             raise InvalidOptionError("label", f"{name!r} must have the form NAME=VALUE")
-        if found.setdefault(name, value) != value:
+        if value_by_name.setdefault(name, value) != value:
             raise InvalidOptionError(
                 "label", f"{name!r} has two values, but a run has one; list, change or prune once for each"
             )
-    return found
+    return value_by_name

@@ -106,14 +106,18 @@ class Step(Protocol[P, R_co]):
 
 @dataclass(frozen=True)
 class StepDefinition:
-    """A step function, ready to be executed.
+    """A step function, with everything that the runtime needs to execute it.
 
     Attributes:
-        function: what is executed.
-        marked: what `@step` gave for it; None if there was no `@step`.
-        title: makes the titles of its calls; None without `@step(title=...)`.
-        around: for `testing.verify`: gets what executes the step in its process, and the arguments, and calls it.
-        is_task_kept: for the step of a task, whether that lacks ``keep=0``; None for other steps.
+        function: the callable to execute.
+        options: the options of `@step`, or the defaults.
+        is_async: whether the function is awaited on the event loop. Otherwise it runs in a thread.
+        result: stores and restores the function's result.
+        marked: the wrapper that `@step` returned; None if the function has no `@step`.
+        title: renders the title of each call; None without `@step(title=...)`.
+        around: only for `testing.verify`: is given the function that executes the step in its process, and the
+            arguments, and calls that function.
+        is_task_kept: for the step of a task, whether the task lacks ``keep=0``; None for other steps.
     """
 
     function: Callable[..., Any]
@@ -127,7 +131,7 @@ class StepDefinition:
 
     @functools.cached_property
     def origin(self) -> tuple[str, str] | None:
-        """Digests of the function's name and package; None if they do not tell it from others, as for a closure."""
+        """Checksums of the function's name and package; None if those do not identify it, as for a closure."""
         if not is_unique(self.function):
             return None
         name, package = origin_of(self.function)
@@ -139,10 +143,12 @@ class StepDefinition:
         return ParameterNames.of(parameters_of(self.function))
 
     def of_method(self, method: MethodType) -> StepDefinition:
-        """The same for a call on one object. It is made for each call, so it does without `dataclasses.replace`."""
-        made = object.__new__(StepDefinition)
-        vars(made).update(vars(self), function=method, origin="", parameters=self.parameters.without_self)
-        return made
+        """Return a copy of the definition for a method that is bound to an object."""
+        # This runs for every call, so it avoids the slower `dataclasses.replace`. It also fills in the cached
+        # properties: `origin` is empty, because a name does not identify the object.
+        bound = object.__new__(StepDefinition)
+        vars(bound).update(vars(self), function=method, origin="", parameters=self.parameters.without_self)
+        return bound
 
 
 def check_step(function: Callable[..., Any], options: StepOptions) -> None:
@@ -158,10 +164,10 @@ def check_step(function: Callable[..., Any], options: StepOptions) -> None:
 
 
 def define_step(function: Callable[..., Any], options: StepOptions, is_task_kept: bool | None = None) -> StepDefinition:
-    """The definition of a function as a step with these options."""
-    annotations, what = Annotations(function), f"result of step {options.name!r}"
+    """Return the definition of a function as a step with these options."""
+    annotations, subject = Annotations(function), f"result of step {options.name!r}"
     codec = options.codec
-    result = step_result_codec(annotations, what, is_task_kept) if codec is None else own_codec(codec, what)
+    result = step_result_codec(annotations, subject, is_task_kept) if codec is None else own_codec(codec, subject)
     title = None if options.title is None else title_template("step.title", options.title, function, annotations)
     return StepDefinition(function, options, is_async(function), result, title=title, is_task_kept=is_task_kept)
 
