@@ -37,6 +37,7 @@ plugins:
             docstring_options: {warnings: false, returns_multiple_items: false}
             filters: ["!^_", "!^model_"]
             heading_level: 2
+            inherited_members: true # only those that an entry lists in `members`
             line_length: 90
             members_order: source
             merge_init_into_class: true

@@ -677,7 +677,7 @@ _with_functions: set[str] = set()
 
 
 def register(defined: Workflow[P, R]) -> Workflow[P, R]:
-    """Make a workflow known to the process. The same function defined again replaces the earlier one."""
+    """Add a workflow to the registry. The same function, defined again, replaces its earlier version."""
     earlier = _workflows.get(defined.name)
     if earlier is not None and _origin(earlier) != _origin(defined):
         raise DuplicateWorkflowError(defined.name, _origin(earlier), _origin(defined))
