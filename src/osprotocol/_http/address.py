@@ -1,4 +1,8 @@
-"""Where a server is, and the token that says who we are to it."""
+"""Validates the URL of a server, and finds the token that authenticates the client.
+
+The checks keep the token secret: a URL may not hold credentials, and plain HTTP to another machine is rejected unless
+``OSP_ALLOW_HTTP=1`` is set.
+"""
 
 from __future__ import annotations
 
@@ -14,12 +18,12 @@ from osprotocol.errors import InvalidOptionError
 
 @dataclass(frozen=True, slots=True)
 class Address:
-    """A server that may be asked.
+    """The validated address of a server.
 
     Attributes:
-        url: scheme, host, port and path, without a slash at the end.
-        is_local: it is on this machine.
-        is_plain: what goes there is not encrypted.
+        url: the scheme, host, port and path, without a trailing slash.
+        is_local: whether the host is this machine.
+        is_plain: whether the scheme is ``http``, so that traffic is not encrypted.
     """
 
     url: str
@@ -29,7 +33,7 @@ class Address:
 
 @dataclass(frozen=True, slots=True)
 class Token:
-    """What says who we are; its text shows in no log and no error."""
+    """A bearer token for the server's API. The secret is left out of the repr, so it appears in no log or error."""
 
     secret: str = field(repr=False)
 
@@ -39,12 +43,13 @@ class Token:
 
 
 def read_address(url: str) -> Address:
-    """The server at a URL.
+    """Validate the URL of a server, and return its address.
 
     Raises:
-        InvalidOptionError: it is not the URL of a server, or others could read the token on the way to it.
+        InvalidOptionError: the URL is not valid, has credentials, or would send the token unencrypted to another
+            machine.
     """
-    # No error quotes the URL: in one that is wrong, any part may be a password.
+    # No error quotes the whole URL, because any part of a malformed URL may be a password.
     if _has_login(url):
         raise InvalidOptionError("url", "contains a user name or password; set a token in OSP_TOKEN instead")
     try:
@@ -64,37 +69,43 @@ def read_address(url: str) -> Address:
             f"http://{host} would send the token unencrypted to another machine; "
             f"use https, or set OSP_ALLOW_HTTP=1 if you trust the network",
         )
-    shown = f"{parts.scheme}://{host}{'' if port is None else f':{port}'}{parts.path.rstrip('/')}"
-    return Address(shown, is_local, is_plain)
+    normalized_url = f"{parts.scheme}://{host}{'' if port is None else f':{port}'}{parts.path.rstrip('/')}"
+    return Address(normalized_url, is_local, is_plain)
 
 
 def _has_login(url: str) -> bool:
-    """Whether a URL has a user name or password, even one with a slash that makes it look like a path."""
-    rest = url.partition(":")[2].lstrip("/")
-    before_at = rest.rpartition("@")[0]
-    return "@" in rest.partition("/")[0] or any(mark in before_at for mark in ":?#")
+    """Return whether a URL has a user name or password.
+
+    `urlsplit` is not enough: in ``http://ann:pass/word@host``, it takes the end of the password for a path. So an "@"
+    after a slash also counts if ":", "?" or "#" comes before it.
+    """
+    after_scheme = url.partition(":")[2].lstrip("/")
+    before_at = after_scheme.rpartition("@")[0]
+    return "@" in after_scheme.partition("/")[0] or any(character in before_at for character in ":?#")
 
 
 def is_loopback(host: str) -> bool:
-    """Whether a host, by name or address, is this machine and nothing else; an IPv6 address may have brackets."""
+    """Return whether a host is ``localhost`` or a loopback address. An IPv6 address may be in brackets."""
     try:
         address = ipaddress.ip_address(host.strip("[]"))
     except ValueError:
         return host.lower() == "localhost"
-    mapped = address.ipv4_mapped if isinstance(address, ipaddress.IPv6Address) else None
-    return (mapped or address).is_loopback
+    mapped_ipv4 = address.ipv4_mapped if isinstance(address, ipaddress.IPv6Address) else None
+    return (mapped_ipv4 or address).is_loopback
 
 
-def find_token(given: str | None) -> Token | None:
-    """The token that was given, else that of ``OSP_TOKEN``, else that in the file named by ``OSP_TOKEN_FILE``.
+def find_token(explicit_token: str | None) -> Token | None:
+    """Return the token from the argument, ``OSP_TOKEN`` or the file that ``OSP_TOKEN_FILE`` names, in that order.
+
+    Return None if there is no token.
 
     Raises:
-        InvalidOptionError: it is no token, or the file cannot be read.
+        InvalidOptionError: the text is not a valid token, or the file cannot be read.
     """
-    secret = given if given is not None else os.environ.get("OSP_TOKEN")
+    secret = explicit_token if explicit_token is not None else os.environ.get("OSP_TOKEN")
     if secret:
         return Token(secret.strip())
-    file = os.environ.get("OSP_TOKEN_FILE")
-    if not file:
+    token_path = os.environ.get("OSP_TOKEN_FILE")
+    if not token_path:
         return None
-    return Token(read_text_file(file, "OSP_TOKEN_FILE").strip())
+    return Token(read_text_file(token_path, "OSP_TOKEN_FILE").strip())

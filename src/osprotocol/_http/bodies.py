@@ -1,4 +1,10 @@
-"""Commands as requests: the path and body of each. Values that a run gave go out as the JSON that they came in."""
+"""Builds the paths, bodies and query parameters of the requests that `HttpEngine` sends. Pure.
+
+User values (inputs, answers, payloads) arrive here as JSON text, which may end in type metadata: whitespace that
+parsing would drop. So bodies are spliced together from text, and user values are inserted unchanged. ``[:-1]`` and
+``[1:]`` cut off an object's closing or opening brace, so that fields can be added. The routes that read these requests
+are in `server/routes/`.
+"""
 
 from __future__ import annotations
 
@@ -22,68 +28,84 @@ from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.protocol.http import CancelBody, DelegateBody, ForkBody, GateBody, ReasonBody, RetryBody, VoteBody
 from osprotocol.protocol.run import RunOptions, refuse_connection
 
-# What an id may be made of; anything else names nothing, and must not become part of a path.
 _STARTS_AT_ONCE = 500
+"""The most inputs in one request of `start_many`."""
 _BODY_BYTES = limits.PAYLOAD_BYTES
+"""The most bytes of inputs in one request of `start_many`. A larger input is sent alone."""
 _ID = re.compile(r"[a-z0-9][a-z0-9_-]{0,127}", re.ASCII)
+"""The form of an id. Other text identifies nothing, and must not become part of a path."""
 
 
 def is_id(text: str) -> bool:
-    """Whether something can have that id."""
+    """Return whether a text has the form of an id."""
     return _ID.fullmatch(text) is not None
 
 
-def run_path(run_id: str, verb: str = "") -> str:
-    """Where a run is, or one of its verbs.
+def run_path(run_id: str, suffix: str = "") -> str:
+    """Return the path of a run, followed by `suffix`, such as ``/cancel``. The id may be shortened to its end.
 
     Raises:
         RunNotFoundError: no run can have that id.
     """
     if not is_id(run_id) and not id_ending(run_id):
         raise RunNotFoundError(run_id)
-    return f"/runs/{quote(run_id)}{verb}"
+    return f"/runs/{quote(run_id)}{suffix}"
 
 
-def request_path(request_id: str, verb: str = "", kind: str = "request") -> str:
-    """Where a request is, or one of its verbs.
+def request_path(request_id: str, suffix: str = "", kind: str = "request") -> str:
+    """Return the path of a run's request to a person, followed by `suffix`, such as ``/approve``.
+
+    `kind` is only the word for the request in the error.
 
     Raises:
         RequestNotFoundError: no request can have that id.
     """
     if not is_id(request_id):
+        # A request's id is the id of its run, a hyphen and a suffix.
         raise RequestNotFoundError(request_id.rpartition("-")[0], request_id, kind)
-    return f"/requests/{request_id}{verb}"
+    return f"/requests/{request_id}{suffix}"
 
 
-def start_body(workflow: str, data: bytes, options: RunOptions | None) -> bytes:
-    """Body of a start.
+def start_body(workflow: str, input_json: bytes, options: RunOptions | None) -> bytes:
+    """Return the body that starts one run.
 
     Raises:
-        NotSupportedError: the options have functions, which do not travel.
+        NotSupportedError: the options have functions, which cannot be sent.
     """
-    return b'{"workflow":%b,"input":%b%b}' % (encode(workflow).encode(), data, _options(options))
+    return b'{"workflow":%b,"input":%b%b}' % (encode(workflow).encode(), input_json, _options(options))
 
 
 def start_many_bodies(
     workflow: str, inputs: Sequence[bytes], options: RunOptions | None, first: int
 ) -> Iterator[bytes]:
-    """Bodies of a start of many, each small enough to be taken.
+    """Yield the bodies that start a run for each input, in batches that are small enough for the server.
+
+    `first` is the number of the first input. The server appends each input's number to the idempotency key.
 
     Raises:
-        NotSupportedError: the options have functions, which do not travel.
+        NotSupportedError: the options have functions, which cannot be sent.
     """
-    given, at = _options(options), 0
-    while at < len(inputs):
-        end, size = at, 0
-        while end < min(len(inputs), at + _STARTS_AT_ONCE) and (end == at or size + len(inputs[end]) < _BODY_BYTES):
-            size += len(inputs[end]) + 1
+    options_field, start = _options(options), 0
+    while start < len(inputs):
+        end, batch_bytes = start, 0
+        # A batch always takes its first input, however large that is.
+        while end < min(len(inputs), start + _STARTS_AT_ONCE) and (
+            end == start or batch_bytes + len(inputs[end]) < _BODY_BYTES
+        ):
+            batch_bytes += len(inputs[end]) + 1
             end += 1
-        some = b",".join(inputs[at:end])
-        yield b'{"workflow":%b,"inputs":[%b],"first":%d%b}' % (encode(workflow).encode(), some, first + at, given)
-        at = end
+        batch = b",".join(inputs[start:end])
+        yield b'{"workflow":%b,"inputs":[%b],"first":%d%b}' % (
+            encode(workflow).encode(),
+            batch,
+            first + start,
+            options_field,
+        )
+        start = end
 
 
 def _options(options: RunOptions | None) -> bytes:
+    """Return the ``options`` field of a body, with a leading comma; empty if there are no options."""
     refuse_connection(options)
     if options is not None and options.has_functions:
         raise NotSupportedError(
@@ -99,49 +121,49 @@ def _options(options: RunOptions | None) -> bytes:
 
 
 def message_body(message: Message) -> bytes:
-    """Body of a message."""
-    told = {"name": message.name, "key": message.key, "id": message.id}
-    return encode(told).encode()[:-1] + b',"value":' + message.value.encode() + b"}"
+    """Return the body that sends a message."""
+    fields = {"name": message.name, "key": message.key, "id": message.id}
+    return encode(fields).encode()[:-1] + b',"value":' + message.value.encode() + b"}"
 
 
 def call_body(call: Message, timeout_ms: int | None) -> bytes:
-    """Body of a call."""
+    """Return the body that sends a call to a run and waits for the reply."""
     fields = {"name": call.name, "id": call.id, "timeoutMs": timeout_ms}
     return f'{encode(fields)[:-1]},"value":{call.value}}}'.encode()
 
 
-def schedule_body(new: NewSchedule) -> bytes:
-    """Body of a schedule."""
-    told = {"name": new.name, "rule": new.rule, "zone": new.zone, "overlap": new.overlap}
-    return encode(told).encode()[:-1] + b"," + start_body(new.workflow, new.data, new.options)[1:]
+def schedule_body(schedule: NewSchedule) -> bytes:
+    """Return the body that creates or replaces a schedule: its own fields, followed by those of a start."""
+    fields = {"name": schedule.name, "rule": schedule.rule, "zone": schedule.zone, "overlap": schedule.overlap}
+    return encode(fields).encode()[:-1] + b"," + start_body(schedule.workflow, schedule.data, schedule.options)[1:]
 
 
-def schedule_path(name: str, verb: str) -> str:
-    """Where a verb of a schedule is."""
-    return f"/schedules/{quote(name, safe='')}/{verb}"
+def schedule_path(name: str, action: str) -> str:
+    """Return the path of an action on a schedule, such as ``pause`` or ``trigger``."""
+    return f"/schedules/{quote(name, safe='')}/{action}"
 
 
-def body_of(shape: Wire) -> bytes:
-    """JSON of a shape, without what was left out."""
-    return encode(shape.model_dump(mode="json", by_alias=True, exclude_none=True)).encode()
+def body_of(model: Wire) -> bytes:
+    """Return a wire model as JSON, without the fields that are None."""
+    return encode(model.model_dump(mode="json", by_alias=True, exclude_none=True)).encode()
 
 
 def bulk_body(run_ids: Sequence[str], command: c.ControlCommand) -> bytes:
-    """Body of a bulk action on named runs."""
+    """Return the body that applies a control command to the listed runs."""
     options = {name: value for name, value in command._asdict().items() if name in ("reason", "graceful", "again")}
     return encode({"action": ACTION_BY_COMMAND[type(command)].name, "runIds": run_ids, **options}).encode()
 
 
 def take_over_body(kind: str, after_step: str | None, again: bool) -> bytes:
-    """Body of a retry or fork."""
+    """Return the body of a fork if `kind` is ``fork``, otherwise of a retry."""
     return body_of(ForkBody(after_step=after_step) if kind == "fork" else RetryBody(again=again))
 
 
 def request_of_command(run_id: str, command: c.Command) -> tuple[str, bytes]:
-    """Path and body of a command.
+    """Return the path and body of the POST request that executes a command.
 
     Raises:
-        NotSupportedError: only the worker that executes a run gives that command.
+        NotSupportedError: the command is internal to the engine, so the API has no route for it.
     """
     match command:
         case c.Pause(following=False):
@@ -152,12 +174,14 @@ def request_of_command(run_id: str, command: c.Command) -> tuple[str, bytes]:
             return run_path(run_id, "/retry-now"), b"{}"
         case c.Cancel(following=False):
             return run_path(run_id, "/cancel"), body_of(CancelBody(reason=command.reason, graceful=command.graceful))
+        # Only a worker has an epoch. Without one, this is a gate: a request that a client adds from outside.
         case c.OpenRequest(epoch=None):
             return run_path(run_id, "/requests"), _gate(command)
         case c.Vote():
             verb = "/approve" if command.approved else "/reject"
             body = body_of(VoteBody(reason=command.reason, seen=command.seen, channel=command.channel))
             if command.value is not None:
+                # Put the value first. No comma follows it if the rest of the body is "{}".
                 body = b'{"value":' + command.value.encode() + (b"," if len(body) > 2 else b"") + body[1:]
             return _answer_path(run_id, command.request_id, verb, "approval"), body
         case c.Respond():
@@ -171,15 +195,17 @@ def request_of_command(run_id: str, command: c.Command) -> tuple[str, bytes]:
             raise NotSupportedError(f"command {type(command).__name__}", "http", "only workers use it")
 
 
-def _answer_path(run_id: str, request_id: str | None, verb: str, kind: str) -> str:
+def _answer_path(run_id: str, request_id: str | None, suffix: str, kind: str) -> str:
+    """Return the path for answering a request. Without `request_id`, the server chooses the run's open request."""
     if request_id is None:
-        return run_path(run_id, verb)
+        return run_path(run_id, suffix)
     if request_id.rpartition("-")[0] != run_id:
-        raise RequestNotFoundError(run_id, request_id, kind)  # another run's, which this answer is not for
-    return request_path(request_id, verb, kind)
+        raise RequestNotFoundError(run_id, request_id, kind)  # it belongs to another run
+    return request_path(request_id, suffix, kind)
 
 
 def _gate(command: c.OpenRequest) -> bytes:
+    """Return the body that opens an input or approval request on a run from outside."""
     if command.kind == "input":
         gate = GateBody(
             kind="input", prompt=command.prompt, schema=decode(command.schema), timeout_ms=command.timeout_ms
@@ -201,21 +227,22 @@ def _gate(command: c.OpenRequest) -> bytes:
     on_reject: Any = command.on_reject
     schema = decode(command.schema)
     gate = GateBody(kind="approval", prompt=command.prompt, config=config, schema=schema, on_reject=on_reject)
-    shown = b"" if command.payload is None else b',"payload":' + _with_contents(command.payload).encode()
-    return body_of(gate)[:-1] + shown + b"}"
+    payload_field = b"" if command.payload is None else b',"payload":' + _with_contents(command.payload).encode()
+    return body_of(gate)[:-1] + payload_field + b"}"
 
 
 def _with_contents(payload: str) -> str:
+    """Return a payload with the contents of its files embedded in the JSON, keeping its type metadata."""
     return encode(embed_contents(payload)) + metadata_of(payload) if contents_of(payload) else payload
 
 
 def runs_query(filter: Filter, limit: int, cursor: str | None) -> dict[str, Any]:
-    """Parameters of the list of runs."""
+    """Return the query parameters for a page of runs. `Calls.get` leaves out those that are None."""
     return {**_filter_query(filter), "limit": page_size(limit), "cursor": cursor}
 
 
 def period_query(filter: Filter, columns: int) -> dict[str, Any]:
-    """Parameters of what counts runs that ended in a period."""
+    """Return the query parameters for statistics of ended runs. `columns` is the number of time buckets."""
     return {**_filter_query(filter), "columns": page_size(columns, "columns")}
 
 
@@ -242,14 +269,15 @@ def _flag(value: bool | None) -> str | None:
     return None if value is None else str(value).lower()
 
 
-def _instant(name: str, moment: datetime | None) -> str | None:
+def _instant(option: str, moment: datetime | None) -> str | None:
+    """Return an instant in ISO 8601, or None for None. `option` names it in the error for a missing time zone."""
     if moment is not None and moment.tzinfo is None:
-        raise InvalidOptionError(name, "needs a time zone; add tzinfo, such as datetime.UTC")
+        raise InvalidOptionError(option, "needs a time zone; add tzinfo, such as datetime.UTC")
     return None if moment is None else moment.isoformat()
 
 
 def requests_query(filter: RequestFilter, limit: int, cursor: str | None) -> dict[str, Any]:
-    """Parameters of the inbox."""
+    """Return the query parameters for a page of requests to people."""
     return {
         "open": "all" if filter.open is None else str(filter.open).lower(),
         "kind": filter.kind,

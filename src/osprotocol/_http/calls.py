@@ -1,4 +1,11 @@
-"""One HTTP request after another: sent again when that is safe, and every refusal as the error that it was."""
+"""The transport of `HttpEngine`: sends HTTP requests, retries them when that is safe, and raises their errors.
+
+A GET can always be repeated. A POST can too, because all its tries carry the same ``Idempotency-Key``. An error
+response is raised as the exception that the server had (see `problems.py`).
+
+The type metadata of a user value is whitespace in the JSON, which a gateway may drop. If the server supports it, the
+metadata therefore also travels in a field named ``notes`` (see `_values/notes_field.py`).
+"""
 
 from __future__ import annotations
 
@@ -41,14 +48,16 @@ if TYPE_CHECKING:
 API = "/api/v1"
 Query = Mapping[str, Any]
 
-# Between the tries of a request that may be sent again; a server that restarts is back by then.
+# The delays between the tries of a request. Together they are long enough for a server to restart.
 _PAUSES_S = (0.1, 0.3, 0.9, 1.8)
+# If a rate limit asks for a longer delay than this, its error is raised instead.
 _LONGEST_PAUSE_S = 5
 _CONNECT_S = 10.0
-# Longer than a server lets any request take.
+# Longer than the server allows any request to take.
 _ANSWER_S = 40.0
-# A server says something on a live stream every 15 s, be it that nothing happened.
+# The server sends a heartbeat on a live stream every 15 s, so a longer silence means that the connection is lost.
 _SILENCE_S = 45.0
+# The statuses with which a proxy reports that the server behind it is down or overloaded.
 _BUSY = (502, 503, 504)
 _JSON = "application/json"
 _PROBLEM = "application/problem+json"
@@ -57,32 +66,37 @@ _STREAM = "text/event-stream"
 
 @contextmanager
 def _unless_notes_are_unknown() -> Iterator[None]:
-    """Suppress an earlier server's rejection of `notes`. During a deploy or after a rollback, one may answer."""
+    """Old releases only: suppress a server's rejection of the ``notes`` field, so that the caller continues without it.
+
+    Although the server has announced the field, an older one may respond during a deploy or after a rollback.
+    """
     try:
         yield
     except InvalidValueError as error:
-        # A workflow's parameter may have the same path.
-        is_of_request = error.what in ("body", "query of the request")
-        if not is_of_request or f"$.{NOTES}" not in dict(error.problems):
+        # A workflow may have a parameter named "notes" too. An error about its input must not be suppressed.
+        is_about_request = error.what in ("body", "query of the request")
+        if not is_about_request or f"$.{NOTES}" not in dict(error.problems):
             raise
 
 
 class Calls:
-    """The requests of one client to one server.
+    """The connections and requests of one client to one server.
+
+    To shut down, call `stop`, end the tasks that read streams, and then call `close`.
 
     Args:
-        address: where the server is.
-        token: who we are; None is nobody, which a server refuses.
-        ids: makes the Idempotency-Key of each POST.
+        address: the server.
+        token: the client's token. Without one, the server rejects the requests.
+        ids: generates the ``Idempotency-Key`` of each POST.
 
     Attributes:
-        under_way: how many requests have no answer yet; a live stream does not count.
-        answered: how many have been answered.
-        takes_notes: whether the server has announced the `notes` field. Earlier ones reject it.
+        `under_way`: how many requests are in flight. Live streams do not count.
+        `answered`: how many requests have finished, successfully or not.
+        `takes_notes`: whether the server has announced the ``notes`` field. `HttpEngine.begin` sets this.
 
     Raises:
-        NotSupportedError: the packages that HTTP needs are not installed.
-        InvalidOptionError: no server can have that address.
+        NotSupportedError: the extra ``http`` is not installed.
+        InvalidOptionError: httpx rejects the URL.
     """
 
     def __init__(self, address: Address, token: Token | None, ids: Ids) -> None:
@@ -96,6 +110,7 @@ class Calls:
         self.answered = 0
         self.takes_notes = False
         self._ids = ids
+        # httpx2 and anyio are optional and imported only here, so keep the names that other methods need.
         self._transport_error = httpx2.TransportError
         self._invalid_url = httpx2.InvalidURL
         self._new_source = httpx2.EventSource
@@ -103,7 +118,8 @@ class Calls:
         self._new_scope = anyio.CancelScope
         self._scopes: set[anyio.CancelScope] = set()
         self._ended = asyncio.Event()
-        # A plain connection verifies nothing, and reading the machine's certificates takes a while.
+        """Set whenever a cancel scope exits, to wake `stop`."""
+        # Loading the system's certificates is slow, so skip that for plain HTTP, which does not use them.
         verify = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if address.is_plain else ssl.create_default_context()
         try:
             new_pool = partial(
@@ -112,70 +128,74 @@ class Calls:
                 headers={"User-Agent": f"osprotocol/{__version__}"},
                 verify=verify,
                 timeout=httpx2.Timeout(_ANSWER_S, connect=_CONNECT_S, pool=None),
-                trust_env=not address.is_local,  # a proxy is no way to this machine
+                trust_env=not address.is_local,  # never reach this machine through a proxy
             )
-            # Live streams hold their connections, so in the bounded pool they would block all requests.
+            # Live streams get their own, unbounded pool. They hold their connections, and would exhaust the bounded
+            # one.
             self._http, self._streams = new_pool(), new_pool(limits=httpx2.Limits(max_keepalive_connections=0))
         except httpx2.InvalidURL as error:
             raise InvalidOptionError("url", f"{address.url!r} is not usable: {error}") from None
         self._stream_timeout = httpx2.Timeout(_SILENCE_S, connect=_CONNECT_S, pool=None)
 
-    async def get(self, path: str, query: Query | None = None, *, patient: bool = True) -> Any:
-        """The JSON that is at a path.
+    async def get(self, path: str, query: Query | None = None, *, should_retry: bool = True) -> Any:
+        """Send a GET request, and return the parsed JSON of the response.
 
         Args:
-            path: below the API's own.
-            query: its parameters; None values are left out.
-            patient: ask again when nobody answers.
+            path: relative to `API`.
+            query: the query parameters. Those that are None are left out.
+            should_retry: whether to try again after a connection failure or a rate limit.
 
         Raises:
-            UnreachableError: nobody answers. Any error of ours: what the server answered.
+            UnreachableError: the server does not respond.
+            OSProtocolError: the server has responded with that error.
         """
-        chosen = {name: value for name, value in (query or {}).items() if value is not None}
-        return await self._call("GET", path, query=chosen, again=patient)
+        parameters = {name: value for name, value in (query or {}).items() if value is not None}
+        return await self._call("GET", path, query=parameters, should_retry=should_retry)
 
     async def download(self, path: str, stored_digest: str) -> bytes:
-        """The JSON and type metadata of the large value that is at a path.
+        """Return the JSON of a large value, with its type metadata. Raises the same errors as `get`.
 
-        Raises:
-            UnreachableError: nobody answers. Any error of ours: what the server answered.
+        `stored_digest` is the digest of the value as it is stored, and shows whether the bytes have changed on the way.
         """
-        data = bytes(await self._call("GET", path, again=True, read=self._read_bytes))
-        # The server streams a bare value, but must hold all of it to add notes. So ask for those only if it changed.
-        if self.takes_notes and digest(data) != stored_digest:
+        value_json = bytes(await self._call("GET", path, should_retry=True, parse=self._read_bytes))
+        # The server streams a bare value, but must load all of it to add notes. So request the notes only if the bytes
+        # differ from the stored ones, for example because a gateway has dropped the whitespace.
+        if self.takes_notes and digest(value_json) != stored_digest:
             with _unless_notes_are_unknown(), as_promised():
-                found = await self.get(path, {NOTES: "true"})
-                return f"{encode(found['value'])}{found.get(METADATA_KEY, '')}".encode()
-        return data
+                response_json = await self.get(path, {NOTES: "true"})
+                return f"{encode(response_json['value'])}{response_json.get(METADATA_KEY, '')}".encode()
+        return value_json
 
     async def download_file(self, path: str) -> bytes:
-        """As `download`, for bytes of any type."""
-        return bytes(await self._call("GET", path, again=True, read=self._read_file))
+        """Return the body of a response of any content type. Raises the same errors as `get`."""
+        return bytes(await self._call("GET", path, should_retry=True, parse=self._read_file))
 
     async def post(self, path: str, body: bytes = b"{}", *, token: Token | None = None) -> Any:
-        """Do something, once, however often it has to be sent; gives the JSON of the answer.
+        """Send a POST request, and return the parsed JSON of the response. Retries take effect only once.
 
         Args:
-            path: below the API's own.
-            body: JSON.
-            token: who does it; the client's own by default.
+            path: relative to `API`.
+            body: a JSON object.
+            token: the token to send instead of the client's own.
 
         Raises:
-            UnreachableError: nobody answers; whether it was done is not known. Any error of ours: the server's answer.
+            UnreachableError: the server does not respond. The request may or may not have taken effect.
+            OSProtocolError: the server has responded with that error.
         """
         headers = {"Content-Type": _JSON, "Idempotency-Key": f"{self._ids.bits(128):032x}"}
         headers |= to_headers(caller_context())
         if run_id := calling_run_id():
             headers["OSP-Calling-Run"] = run_id
-        send = partial(self._call, "POST", path, headers=headers, token=token, again=True)
+        send = partial(self._call, "POST", path, headers=headers, token=token, should_retry=True)
         if self.takes_notes:
             with _unless_notes_are_unknown():
                 return await send(body=with_notes(body, values_with_metadata(body)))
+        # The server does not support notes, or has just rejected them.
         return await send(body=body)
 
     async def delete(self, path: str) -> None:
         """Remove what is at a path. Sent once: whether a lost answer was a yes cannot be asked afterwards."""
-        await self._call("DELETE", path, again=False)
+        await self._call("DELETE", path, should_retry=False)
 
     async def _call(
         self,
@@ -186,43 +206,49 @@ class Calls:
         body: bytes | None = None,
         headers: Mapping[str, str] | None = None,
         token: Token | None = None,
-        again: bool,
-        read: Callable[[httpx2.Response], Any] | None = None,
+        should_retry: bool,
+        parse: Callable[[httpx2.Response], Any] | None = None,
     ) -> Any:
-        pauses = iter(_PAUSES_S if again else ())
-        sent = {"Accept": _JSON, **(headers or {}), **self._signed(token)}
+        """Send a request, and return what `parse` makes of the response; by default, its JSON.
+
+        With `should_retry`, try again after each of `_PAUSES_S` while the server is unreachable or limits the rate.
+        """
+        delays_s = iter(_PAUSES_S if should_retry else ())
+        all_headers = {"Accept": _JSON, **(headers or {}), **self._signed(token)}
         self.under_way += 1
         try:
             while True:
                 try:
-                    response = await self._send(method, path, params=query, content=body, headers=sent)
-                    return (read or self._read)(response)
-                except self._invalid_url as refused:
-                    raise InvalidOptionError("filter", f"cannot be part of a URL: {refused}") from None
-                except (self._transport_error, UnreachableError) as problem:
-                    error, pause = self._unreachable(problem), next(pauses, None)
-                except TooManyRequestsError as refusal:  # nothing was done, and it says when to come back
-                    error, pause = refusal, next(pauses, None) and refusal.retry_after_s
-                if pause is None or pause > _LONGEST_PAUSE_S:
+                    response = await self._send(method, path, params=query, content=body, headers=all_headers)
+                    return (parse or self._read)(response)
+                except self._invalid_url as url_error:
+                    raise InvalidOptionError("filter", f"cannot be part of a URL: {url_error}") from None
+                except (self._transport_error, UnreachableError) as cause:
+                    error, delay_s = self._unreachable(cause), next(delays_s, None)
+                except TooManyRequestsError as rate_limit_error:
+                    # The request had no effect. If a try is left, wait for as long as the server says.
+                    error, delay_s = rate_limit_error, next(delays_s, None) and rate_limit_error.retry_after_s
+                if delay_s is None or delay_s > _LONGEST_PAUSE_S:
                     raise error from None
-                await asyncio.sleep(pause)
+                await asyncio.sleep(delay_s)
         finally:
             self.under_way -= 1
             self.answered += 1
 
-    async def _send(self, method: str, path: str, *, stream: bool = False, **what: Any) -> httpx2.Response:
+    async def _send(self, method: str, path: str, *, stream: bool = False, **request_options: Any) -> httpx2.Response:
         """Send a request that `stop` can end, also while its connection is being made."""
         with self.cancel_scope():
             pool = self._streams if stream else self._http
-            return await pool.send(pool.build_request(method, path, **what), stream=stream)
+            return await pool.send(pool.build_request(method, path, **request_options), stream=stream)
+        # A cancelled scope swallows its cancellation, so this line is reached only if `stop` was called.
         raise EngineClosedError()
 
     @contextmanager
     def cancel_scope(self) -> Iterator[anyio.CancelScope]:
-        """A scope around the use of connections, which `stop` cancels and waits for.
+        """Enter an anyio cancel scope for code that uses connections. `stop` cancels each scope, and waits for it.
 
-        Cancel this scope instead of the task. The pool closes dead connections one after another, and shields that
-        from scopes only: a cancelled task leaves the rest of them open.
+        Cancel this scope instead of the task. The pool closes dead connections one after another, and shields that only
+        from the cancellation of a scope: a cancelled task leaves the remaining connections open.
 
         Raises:
             EngineClosedError: the client is closed.
@@ -238,20 +264,23 @@ class Calls:
                 self._ended.set()
 
     def _signed(self, token: Token | None) -> dict[str, str]:
-        chosen = token or self.token
-        return {} if chosen is None else {"Authorization": f"Bearer {chosen.secret}"}
+        """Return the ``Authorization`` header for a token, by default the client's; empty if there is none."""
+        effective_token = token or self.token
+        return {} if effective_token is None else {"Authorization": f"Bearer {effective_token.secret}"}
 
-    def _unreachable(self, problem: Exception) -> OSProtocolError:
+    def _unreachable(self, cause: Exception) -> OSProtocolError:
+        """Return the error to raise for a failed connection."""
         if self._closed:
             return EngineClosedError()
-        if isinstance(problem, OSProtocolError):
-            return problem
-        detail = str(problem) or type(problem).__name__
+        if isinstance(cause, OSProtocolError):
+            return cause
+        detail = str(cause) or type(cause).__name__
         if "WRONG_VERSION_NUMBER" in detail:
             detail = "the server uses http, not https"
         return UnreachableError(self.address.url, detail.splitlines()[0])
 
     def _read_bytes(self, response: httpx2.Response) -> Any:
+        """Return the body of a successful JSON response unparsed. `_read` handles any other response."""
         is_json = response.headers.get("content-type", "").partition(";")[0] == _JSON
         return response.content if response.is_success and is_json else self._read(response)
 
@@ -259,60 +288,66 @@ class Calls:
         return response.content if response.is_success else self._read(response)
 
     def _read(self, response: httpx2.Response) -> Any:
-        status, kind = response.status_code, response.headers.get("content-type", "").partition(";")[0]
+        """Return the parsed JSON of a response, or None for 204. Raise the matching error for a failure."""
+        status, content_type = response.status_code, response.headers.get("content-type", "").partition(";")[0]
         if status == 204:
             return None
-        where = self.address.url
+        server_url = self.address.url
         try:
-            content = from_json(response.content) if kind in (_JSON, _PROBLEM) else None
+            content = from_json(response.content) if content_type in (_JSON, _PROBLEM) else None
         except ValueError:
-            raise EngineError(where, "the response is not valid JSON") from None
+            raise EngineError(server_url, "the response is not valid JSON") from None
         if isinstance(content, dict):
             self._keep_annex(response.content, content)
-        if kind == _PROBLEM:
-            error = error_of(content, where)
-            if isinstance(error, EngineClosedError):  # the server's client, not ours: it is about to stop
-                raise UnreachableError(where, "the server is stopping")
+        if content_type == _PROBLEM:
+            error = error_of(content, server_url)
+            if isinstance(error, EngineClosedError):  # the server's engine is closed, not this client's
+                raise UnreachableError(server_url, "the server is stopping")
             raise error
         if status in _BUSY:
-            raise UnreachableError(where, f"answered {status} {response.reason_phrase}")
+            raise UnreachableError(server_url, f"answered {status} {response.reason_phrase}")
         if not response.is_success or content is None:
-            raise EngineError(where, f"not an 'osp serve' server: it answered {status} {response.reason_phrase}")
+            raise EngineError(server_url, f"not an 'osp serve' server: it answered {status} {response.reason_phrase}")
         return content
 
     def _keep_annex(self, body: bytes, content: dict[str, Any]) -> None:
-        """Put the type metadata of the one value that a response may have under `METADATA_KEY`."""
+        """Add the type metadata of a response's user value to `content`, under `METADATA_KEY`.
+
+        `content` is the parsed `body`, and parsing has dropped the metadata. A response has at most one such value.
+        """
         try:
             with as_promised():
                 metadata_by_pointer = metadata_in(body, without_named_notes(content))
-        except InvalidValueError as error:  # not the fault of anything that the caller gave
+        except InvalidValueError as error:  # the response is at fault, not the caller's value
             raise EngineError(self.address.url, f"in the response, {error}") from None
-        # Earlier servers have the type metadata of a state or a gate only after the whole body.
+        # Old releases only: without notes, the type metadata of a state or a gate follows the whole body.
         if metadata := next(iter(metadata_by_pointer.values()), metadata_of(body)):
             content[METADATA_KEY] = metadata
 
     @asynccontextmanager
     async def stream(self, path: str, headers: Mapping[str, str]) -> AsyncIterator[AsyncIterable[ServerSentEvent]]:
-        """A live stream; gives its messages.
+        """Open a stream of server-sent events, and yield an iterable of its messages. The caller must reconnect.
 
         Raises:
-            UnreachableError: nobody answers, or the stream was cut. Any error of ours: what the server answered.
+            UnreachableError: the server does not respond, or the connection is lost.
+            OSProtocolError: the server has responded with that error.
         """
-        # Streams only signal that something happened. Large values come with the pages that are read then.
-        sent = {"Accept": _STREAM, "Prefer": "return=minimal", **headers, **self._signed(None)}
+        # "return=minimal" leaves out large values. A stream only signals a change; the values are read afterwards.
+        all_headers = {"Accept": _STREAM, "Prefer": "return=minimal", **headers, **self._signed(None)}
         try:
-            response = await self._send("GET", path, headers=sent, timeout=self._stream_timeout, stream=True)
+            response = await self._send("GET", path, headers=all_headers, timeout=self._stream_timeout, stream=True)
             async with aclosing(response):
                 if response.headers.get("content-type", "").partition(";")[0] != _STREAM:
+                    # This is probably an error response, for which `_read` raises.
                     await response.aread()
                     self._read(response)
                     raise EngineError(self.address.url, "the response is not a live stream")
                 yield self._new_source(response, max_event_size=None)
-        except self._transport_error as problem:
-            raise self._unreachable(problem) from None
+        except self._transport_error as cause:
+            raise self._unreachable(cause) from None
 
     async def stop(self) -> None:
-        """End what is under way, and send nothing more; who waits is told that the client is closed."""
+        """Cancel the requests in flight, wait for them, and reject new ones. Their callers get `EngineClosedError`."""
         self._closed = True
         for scope in self._scopes:
             scope.cancel()
@@ -321,7 +356,7 @@ class Calls:
             await self._ended.wait()
 
     async def close(self) -> None:
-        """Let go of every connection, when all streams have ended."""
+        """Close all connections. Call this after all streams have ended."""
         await self.stop()
         await self._http.aclose()
         await self._streams.aclose()

@@ -1,4 +1,8 @@
-"""Small JSON documents of other servers: bounded in size and time, and from nowhere but the address asked for."""
+"""Fetches a small JSON object from a third-party server, such as an identity provider.
+
+The other server is not trusted, so the response is limited in time and size, and redirects are not followed.
+`HttpEngine` does not use this module.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,7 @@ from osprotocol._http.address import is_loopback
 from osprotocol.errors import EngineError
 
 ANSWER_S = 10.0
-"""How long a server may take for its whole answer."""
+"""How long a server may take for its whole response."""
 ANSWER_BYTES = 1_048_576
 
 
@@ -26,17 +30,18 @@ async def fetch(
     token: str | None = None,
     proxy: str | None = None,
 ) -> tuple[int, dict[str, Any]]:
-    """The status and the JSON object that a server answers with. Redirects are not followed.
+    """Send a request, and return the status code and JSON object of the response, also for an error status.
 
     Args:
-        url: its address; http or https.
-        form: fields to post; without any it is a GET.
-        auth: name and password.
+        url: an http or https URL.
+        form: form fields to POST; None for a GET.
+        auth: the user name and password for basic authentication.
         token: a bearer token.
-        proxy: the URL of a proxy to use in place of that of the environment.
+        proxy: the URL of a proxy to use instead of the one in the environment.
 
     Raises:
-        EngineError: it does not answer in time, or not with a JSON object of at most ANSWER_BYTES.
+        EngineError: the server cannot be reached or is too slow, or the response is not a JSON object of at most
+            `ANSWER_BYTES`.
     """
     import anyio
     import httpx2
@@ -47,40 +52,41 @@ async def fetch(
             status, body = await _read(url, form, auth, token, proxy)
     except TimeoutError:
         raise EngineError(host, f"no answer within {ANSWER_S:g} s") from None
-    except (httpx2.HTTPError, httpx2.InvalidURL) as problem:
-        raise EngineError(host, f"cannot be reached ({str(problem) or type(problem).__name__})") from None
+    except (httpx2.HTTPError, httpx2.InvalidURL) as error:
+        raise EngineError(host, f"cannot be reached ({str(error) or type(error).__name__})") from None
     try:
-        found = from_json(body)
+        document = from_json(body)
     except ValueError:
-        found = None
-    if not isinstance(found, dict):
+        document = None
+    if not isinstance(document, dict):
         raise EngineError(host, f"answered {status}, but not with a JSON object")
-    return status, found
+    return status, document
 
 
 async def _read(
     url: str, form: Mapping[str, str] | None, auth: tuple[str, str] | None, token: str | None, proxy: str | None
 ) -> tuple[int, bytes]:
+    """Send the request, and return the status code and body. `fetch` applies the timeout."""
     import httpx2
 
-    parts = urlsplit(url)
+    url_parts = urlsplit(url)
     headers = {"Accept": "application/json", "Accept-Encoding": "identity"}
     if token is not None:
         headers["Authorization"] = f"Bearer {token}"
-    # Between this machine and itself there is no proxy.
-    trust_env = proxy is None and not is_loopback(parts.hostname or "")
-    async with httpx2.AsyncClient(verify=_certificates(), timeout=None, trust_env=trust_env, proxy=proxy) as http:
+    # With `trust_env`, httpx uses the environment's proxy. A request to this machine must not go through it.
+    trust_env = proxy is None and not is_loopback(url_parts.hostname or "")
+    async with httpx2.AsyncClient(verify=_certificates(), timeout=None, trust_env=trust_env, proxy=proxy) as client:
         method = "GET" if form is None else "POST"
-        async with http.stream(method, url, data=form, headers=headers, auth=auth) as answer:
+        async with client.stream(method, url, data=form, headers=headers, auth=auth) as response:
             body = bytearray()
-            async for part in answer.aiter_bytes():
-                body += part
+            async for chunk in response.aiter_bytes():
+                body += chunk
                 if len(body) > ANSWER_BYTES:
-                    raise EngineError(parts.netloc, f"the answer is larger than {ANSWER_BYTES:,} bytes")
-            return answer.status_code, bytes(body)
+                    raise EngineError(url_parts.netloc, f"the answer is larger than {ANSWER_BYTES:,} bytes")
+            return response.status_code, bytes(body)
 
 
 @cache
 def _certificates() -> ssl.SSLContext:
-    """Read once: it takes a while."""
+    """Return the default TLS context. It is cached, because loading the system's certificates is slow."""
     return ssl.create_default_context()

@@ -140,7 +140,7 @@ class HttpEngine:
             NotSignedInError: the server does not know the token. UnreachableError: nobody answers.
         """
         try:
-            me = load(Me, await self.calls.get("/me", patient=False))
+            me = load(Me, await self.calls.get("/me", should_retry=False))
             self.person = me.name
             self.calls.takes_notes = NOTES in me.features
             self._takes_own_timeout = _OWN_TIMEOUT in me.features

@@ -1,4 +1,8 @@
-"""The newest log lines of the runs that this process deals with, as far as a server told them."""
+"""A cache of the newest log lines of runs on a remote server.
+
+`execution.logs` is synchronous, so it cannot query the server. `HttpEngine` adds the lines that it receives in
+responses and on the live stream, and answers from here.
+"""
 
 from __future__ import annotations
 
@@ -8,31 +12,31 @@ from collections.abc import Iterable
 from osprotocol._foundation import limits
 from osprotocol.protocol.events import LogLine
 
-# Runs whose lines are kept; the one not dealt with for the longest time is forgotten first.
+# The most runs whose lines are kept. The run that was updated least recently is evicted first.
 _RUNS = 200
 
 
 class RecentLogs:
-    """What `execution.logs` gives."""
+    """The newest log messages of each run, by line number."""
 
     def __init__(self) -> None:
         self._lines_by_run: OrderedDict[str, dict[int, str]] = OrderedDict()
 
     def add(self, run_id: str, lines: Iterable[LogLine]) -> None:
-        """Keep lines that came, in whatever order."""
-        known = self._lines_by_run.setdefault(run_id, {})
+        """Add lines, which may arrive in any order or twice, and evict what exceeds the limits."""
+        message_by_number = self._lines_by_run.setdefault(run_id, {})
         self._lines_by_run.move_to_end(run_id)
-        known.update((line.number, line.message) for line in lines)
-        for number in sorted(known)[: -limits.LOG_LINES_IN_MEMORY]:
-            del known[number]
+        message_by_number.update((line.number, line.message) for line in lines)
+        for number in sorted(message_by_number)[: -limits.LOG_LINES_IN_MEMORY]:
+            del message_by_number[number]
         while len(self._lines_by_run) > _RUNS:
             self._lines_by_run.popitem(last=False)
 
     def last(self, run_id: str) -> int:
-        """Number of the newest line that is known; 0 when none is."""
+        """Return the number of a run's newest cached line; 0 if there is none."""
         return max(self._lines_by_run.get(run_id, {}), default=0)
 
     def newest(self, run_id: str) -> list[str]:
-        """The newest lines, oldest first."""
-        known = self._lines_by_run.get(run_id, {})
-        return [known[number] for number in sorted(known)]
+        """Return a run's cached messages, oldest first."""
+        message_by_number = self._lines_by_run.get(run_id, {})
+        return [message_by_number[number] for number in sorted(message_by_number)]

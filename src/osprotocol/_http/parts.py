@@ -1,4 +1,8 @@
-"""The parts and the stream of a run, from server-sent events."""
+"""Reads the live output of one run from server-sent events, and reconnects when the connection is lost.
+
+`parts_of` yields the parts that running steps send. `stream_of` yields the items of `execution.stream`, which have
+cursors and so can be resumed. Each call opens its own connection. The server's side is in `server/streaming/`.
+"""
 
 from __future__ import annotations
 
@@ -16,39 +20,47 @@ from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol.events import Part
 
 _AGAIN_S = 1.0
+"""The delay before reconnecting."""
 _CURSOR_CHARACTERS = 100
-"""More than any cursor has, and few enough for a URL."""
+"""Longer than any valid cursor. A user's cursor is truncated to this, so that it fits in a URL."""
 
 
 async def parts_of(calls: Calls, run_id: str) -> AsyncIterator[Part]:
-    """The parts, until the run ends. A stream that was cut begins anew: what a step has sent ends, and comes again."""
-    last_by_key: dict[str, Part] = {}
+    """Yield the parts that a run's steps send, until the run ends.
+
+    Parts cannot be resumed. After a lost connection, yield a part with `ended` for each unfinished step, so that the
+    reader drops that step's output. The next connection sends that output again.
+    """
+    last_part_by_step: dict[str, Part] = {}
     update = ReceivedUpdate(await calls.get(run_path(run_id)))
     while True:
         try:
-            position = {"Last-Event-ID": str(update.event)}
-            async with calls.stream(run_path(update.run_id, "/events"), position) as messages:
+            headers = {"Last-Event-ID": str(update.event)}
+            async with calls.stream(run_path(update.run_id, "/events"), headers) as messages:
                 async for message in messages:
                     if message.event == "end":
                         return
-                    if message.event == "reset":  # the position may be gone
+                    if message.event == "reset":  # the last event may be gone, so read the run again
                         update = ReceivedUpdate(await calls.get(run_path(update.run_id)))
                     if message.event == "part":
                         with as_promised():
                             part = load(Part, from_json(message.data))
-                        last_by_key[part.key] = part
+                        last_part_by_step[part.key] = part
                         yield part
         except UnreachableError:
-            pass  # it may be back soon
-        for last in last_by_key.values():
-            if not last.ended:
-                yield last.model_copy(update={"data": None, "missed": 0, "ended": True})
-        last_by_key.clear()
+            pass  # the server may be back soon
+        for last_part in last_part_by_step.values():
+            if not last_part.ended:
+                yield last_part.model_copy(update={"data": None, "missed": 0, "ended": True})
+        last_part_by_step.clear()
         await asyncio.sleep(_AGAIN_S)
 
 
 async def stream_of(calls: Calls, run_id: str, after: str | None) -> AsyncGenerator[list[StreamItem]]:
-    """The items after a cursor, until the run ends. A stream that was cut resumes after its last item."""
+    """Yield the items after a cursor, each as a batch of one, until the run ends.
+
+    If `after` is None, start at the beginning. After a lost connection, resume after the last item.
+    """
     while True:
         query = "" if after is None else f"?after={quote(str(after)[:_CURSOR_CHARACTERS], errors='replace')}"
         try:
@@ -63,7 +75,8 @@ async def stream_of(calls: Calls, run_id: str, after: str | None) -> AsyncGenera
                         yield [item]
                         if item.kind == "end":
                             return
-        except (UnreachableError, TooManyRequestsError) as error:  # an outage or the limit on requests ends soon
+        except (UnreachableError, TooManyRequestsError) as error:
+            # An outage or the rate limit on requests ends soon, so reconnect. Other limits are raised.
             if isinstance(error, TooManyRequestsError) and error.what != "requests":
                 raise
         await asyncio.sleep(_AGAIN_S)

@@ -1,4 +1,9 @@
-"""From ``application/problem+json`` back to the same error with the same facts."""
+"""Rebuilds the exception that a server has reported as ``application/problem+json``.
+
+A client thus raises the same errors over HTTP as with an embedded engine. The response has the error's ``code``, which
+names its class, and its ``facts``, which are the arguments of its constructor. The server may be of another release, so
+whatever does not fit becomes a plain `EngineError` with the server's message.
+"""
 
 from __future__ import annotations
 
@@ -9,43 +14,47 @@ from osprotocol import errors
 from osprotocol.errors import EngineError, OSProtocolError
 
 CLASS_BY_CODE: dict[str, type[OSProtocolError]] = {
-    found.code: found
-    for found in vars(errors).values()
-    if isinstance(found, type) and issubclass(found, OSProtocolError)
+    member.code: member
+    for member in vars(errors).values()
+    if isinstance(member, type) and issubclass(member, OSProtocolError)
 }
 
 
-def error_of(problem: Any, where: str) -> OSProtocolError:
-    """The error that a server answered.
+def error_of(problem: Any, server_url: str) -> OSProtocolError:
+    """Return the exception that an error response describes.
 
     Args:
-        problem: the JSON of the answer.
-        where: the server, for an error that this version does not know.
+        problem: the parsed body of the response.
+        server_url: names the server in the `EngineError` for an error that cannot be rebuilt.
     """
     if not isinstance(problem, dict):
-        return EngineError(where, "the error response is not readable")
-    kind = CLASS_BY_CODE.get(str(problem.get("code")))
+        return EngineError(server_url, "the error response is not readable")
+    error_class = CLASS_BY_CODE.get(str(problem.get("code")))
     facts = problem.get("facts")
-    if kind is not None:
+    if error_class is not None:
         try:
-            error = kind(*_as_given(_known(kind, facts) if isinstance(facts, list) else []))
-            text = str(error)  # facts of another version may fit the constructor and not the text
+            error = error_class(*_as_given(_known(error_class, facts) if isinstance(facts, list) else []))
+            # Another release's facts may fit the constructor, and fail only when the message is formatted.
+            text = str(error)
         except (TypeError, ValueError, AttributeError, LookupError):
             pass
         else:
             detail = str(problem.get("detail"))
-            if detail.startswith(f"{text}; "):  # the server knows more than the facts, such as the run's successor
+            # Keep what the server has appended to the message, such as the run's successor.
+            if detail.startswith(f"{text}; "):
                 error._addition += detail.removeprefix(text)
             return error
-    return EngineError(where, str(problem.get("detail") or problem.get("title") or "the server answered with an error"))
+    return EngineError(
+        server_url, str(problem.get("detail") or problem.get("title") or "the server answered with an error")
+    )
 
 
-def _known(kind: type[OSProtocolError], facts: list[Any]) -> list[Any]:
-    """The facts without those that a newer server has appended."""
-    kinds = [parameter.kind for parameter in signature(kind.__init__).parameters.values()][1:]
-    return facts if Parameter.VAR_POSITIONAL in kinds else facts[: len(kinds)]
+def _known(error_class: type[OSProtocolError], facts: list[Any]) -> list[Any]:
+    """Return as many facts as the constructor takes. A newer server may have appended more."""
+    parameter_kinds = [parameter.kind for parameter in signature(error_class.__init__).parameters.values()][1:]
+    return facts if Parameter.VAR_POSITIONAL in parameter_kinds else facts[: len(parameter_kinds)]
 
 
 def _as_given(value: Any) -> Any:
-    """Facts as they were: tuples, which JSON writes as lists."""
+    """Convert lists back to the tuples that they were before they became JSON, at every depth."""
     return tuple(_as_given(item) for item in value) if isinstance(value, list) else value

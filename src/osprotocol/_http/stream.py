@@ -1,4 +1,8 @@
-"""The one live connection of a client: opened while somebody listens, opened again whenever it was cut."""
+"""The one connection on which a client receives the events of all runs from a server.
+
+`HttpEngine` uses it to learn when a run has changed. A background task keeps the connection open while anything
+listens, and reconnects with backoff, resuming after the last event. The server's side is in `server/streaming/`.
+"""
 
 from __future__ import annotations
 
@@ -23,26 +27,27 @@ from osprotocol.errors import (
 if TYPE_CHECKING:
     from httpx2 import ServerSentEvent
 
+# The delay before reconnecting, by the number of consecutive failures.
 _PAUSES_S = (0.05, 0.1, 0.2, 0.5, 1.0, 2.0)
-# How long nobody has to listen before the connection is given up: handles come and go.
+# About how long the connection stays open without a listener. Handles of runs come and go quickly.
 _LINGER_S = 5.0
 _log = logging.getLogger("osprotocol")
 
 
 class Stream:
-    """Everything that happens on a server, as it happens.
+    """The server-sent events of a whole server. Call `ensure` whenever a listener is added.
 
     Args:
-        calls: to the server.
-        is_wanted: whether anybody listens.
-        on_message: told each message.
-        on_open: called whenever the stream begins to tell, and now and then while the server answers but gives no
-            stream: what happened before has to be read.
-        on_refused: called when the server does not let us listen any more.
+        calls: the transport to the server.
+        is_wanted: returns whether anything listens.
+        on_message: called with the type (``message`` for an event, or ``log``) and the parsed data of each message.
+        on_open: called when events may have been missed, so that listeners query the server: after each connect, and
+            after each failure in which the server responds without a usable stream.
+        on_refused: called when the server rejects the token or denies permission.
 
     Attributes:
-        is_open: what happens from now on is told.
-        position: cursor of the newest event that was told, or of the one before the stream began.
+        is_open: whether the stream is connected, so that new events will be delivered.
+        `position`: the cursor of the last event received, or of the server's newest event when listening began.
     """
 
     def __init__(
@@ -61,70 +66,75 @@ class Stream:
         self._task: asyncio.Task[None] | None = None
         self._errors = ErrorLog()
         self._resumes = False
+        """Whether the next connection continues from `position`. Otherwise it starts at the server's newest event."""
         self.is_open = False
         self.position = 0
 
     def ensure(self) -> None:
-        """Listen, now that somebody wants to."""
+        """Start the background task, unless it is running."""
         if self._task is None or self._task.done():
             self._task = start_task(self._listen(), name="osprotocol live stream")
 
     async def close(self) -> None:
-        """Stop listening; no request is under way any more."""
+        """Cancel the background task, and wait for it. Call `Calls.stop` first."""
         await cancel_all(self._task)
 
     async def _listen(self) -> None:
+        """Connect, and reconnect after every failure, until nothing listens or the client closes."""
         failures = 0
         while self._is_wanted():
-            told = ""
+            failure_reason = ""
             try:
                 await self._listen_once()
             except EngineClosedError:
                 return
             except (NotSignedInError, NotPermittedError) as error:
-                told = str(error)
+                failure_reason = str(error)
                 self._on_refused()
             except UnreachableError as error:
-                told = str(error)
-            except Exception as error:  # noqa: BLE001 - nothing must end it for good
-                told = describe(error)
+                failure_reason = str(error)
+            # noqa: BLE001 - no error may end the listening
+            except Exception as error:  # noqa: BLE001
+                failure_reason = describe(error)
                 self._errors.report("cannot read live events, trying again", error)
-                self._on_open()  # there is a server, so it can be asked
+                self._on_open()  # the server responds, so listeners can poll it
             finally:
                 was_open, self.is_open = self.is_open, False
             failures = 0 if was_open else failures + 1
+            # Warn once per outage.
             if failures == len(_PAUSES_S):
-                _log.warning("no live events, still trying: %s", told or "the stream ends immediately")
+                _log.warning("no live events, still trying: %s", failure_reason or "the stream ends immediately")
             await asyncio.sleep(_PAUSES_S[min(failures, len(_PAUSES_S) - 1)])
-        self._resumes = False  # who listens next has no use for what happened until then
+        self._resumes = False  # a later listener does not need the events in between
 
     async def _listen_once(self) -> None:
-        """Listen until the stream ends or nobody wants it any more."""
+        """Connect once, and deliver messages until the stream ends or nothing listens any more."""
         if not self._resumes:
-            newest = await self._calls.get("/events", {"newest": "true", "limit": 1}, patient=False)
-            self.position = int(newest["nextCursor"] or 0)
+            newest_page = await self._calls.get("/events", {"newest": "true", "limit": 1}, should_retry=False)
+            self.position = int(newest_page["nextCursor"] or 0)
         headers = {"Last-Event-ID": str(self.position)}
         with self._calls.cancel_scope() as scope:
             async with self._calls.stream("/events", headers) as messages:
                 self.is_open = self._resumes = True
                 self._on_open()
-                leaving = start_task(self._leave_when_unwanted(scope.cancel))
+                idle_check = start_task(self._leave_when_unwanted(scope.cancel))
                 try:
                     await self._read(messages)
                 finally:
-                    leaving.cancel()
+                    idle_check.cancel()
 
-    async def _leave_when_unwanted(self, leave: Callable[[], None]) -> None:
-        unwanted = 0
-        while unwanted < 2:
+    async def _leave_when_unwanted(self, disconnect: Callable[[], None]) -> None:
+        """Call `disconnect` once two consecutive checks have found no listener."""
+        idle_checks = 0
+        while idle_checks < 2:
             await asyncio.sleep(_LINGER_S / 2)
-            unwanted = 0 if self._is_wanted() else unwanted + 1
-        leave()
+            idle_checks = 0 if self._is_wanted() else idle_checks + 1
+        disconnect()
 
     async def _read(self, messages: AsyncIterable[ServerSentEvent]) -> None:
         async for message in messages:
             if message.event == "reset":
-                self._resumes = False  # what was missed is not to be had here: read everything anew
+                self._resumes = False  # the server cannot resume, so skip to its newest event
                 return
             if message.id:
                 with contextlib.suppress(ValueError):

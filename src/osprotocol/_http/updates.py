@@ -1,4 +1,8 @@
-"""What a server tells of a run, as the engine's `Update`."""
+"""Parses the JSON of a server's responses into `Update` objects and wire models.
+
+The server may be newer than this client, so unknown fields are ignored. A response of the wrong shape is raised as
+`EngineError`, not as a bare `KeyError` or the like.
+"""
 
 from __future__ import annotations
 
@@ -24,16 +28,20 @@ from osprotocol.protocol.snapshot import RunSnapshot
 W = TypeVar("W", bound=Wire)
 
 METADATA_KEY = " annex"
-"""The key under which a parsed response has the type metadata of its result or answer, which parsing drops."""
+"""The key under which `Calls` adds the type metadata of a response's user value to the parsed JSON.
+
+Parsing drops the metadata, which is whitespace. No real field begins with a space.
+"""
 _UNKNOWN_FIELD = ("extra_forbidden", "unexpected_keyword_argument")
+"""The types of pydantic's errors for an unknown field of a model and of a dataclass."""
 
 
 @contextmanager
 def as_promised() -> Iterator[None]:
-    """Around the reading of an answer: one that is none of a server of ours is told as such.
+    """Convert the errors that reading a malformed response causes in this block to `EngineError`.
 
     Raises:
-        EngineError: something in it is missing, or is something else.
+        EngineError: a field of the response is missing or has the wrong type.
     """
     try:
         yield
@@ -44,7 +52,13 @@ def as_promised() -> Iterator[None]:
 
 
 class ReceivedUpdate(Update):
-    """Where a run stands, from its `RunDetail` as it came."""
+    """An `Update` built from a server's response. The snapshot and requests are parsed on first use.
+
+    Args:
+        detail: the parsed JSON of a `RunDetail`: the run's snapshot, open requests and result.
+        events: the events since the previous update.
+        reply: see `Update.reply`.
+    """
 
     __slots__ = ("_detail", "_events", "_requests", "_snapshot")
 
@@ -81,36 +95,38 @@ class ReceivedUpdate(Update):
 
 
 def _large_result(value_digest: str, size: int, received: bytes) -> str:
-    """The record of a large result. It is downloaded later unless `received` is exactly the stored value."""
-    text = format_placeholder(value_digest, size, preview_of(received))
-    return with_loaded_value(text, received) if digest(received) == value_digest else text
+    """Return the placeholder for a large result. The result is downloaded later, unless `received` is all of it."""
+    placeholder = format_placeholder(value_digest, size, preview_of(received))
+    return with_loaded_value(placeholder, received) if digest(received) == value_digest else placeholder
 
 
 def load_request(data: dict[str, Any]) -> Request:
-    """A request from its wire form, with what its notes say."""
+    """Return a `Request` from its JSON, including the attributes that the server sends in the ``notes`` field."""
     return apply_notes(load(Request, data), data)
 
 
-def load(kind: type[W], data: dict[str, Any]) -> W:
-    """A model from its wire form, ignoring at every depth the fields that a newer server has added."""
-    names = _names(kind)
-    known = {name: value for name, value in data.items() if name in names}
+def load(model_class: type[W], data: dict[str, Any]) -> W:
+    """Return a wire model from its JSON, ignoring at every depth the fields that a newer server has added."""
+    field_names = _names(model_class)
+    known_fields = {name: value for name, value in data.items() if name in field_names}
     try:
-        return kind.model_validate(known)
+        return model_class.model_validate(known_fields)
     except ValidationError as error:
         # The models forbid extra fields, because the server reads request bodies with them.
-        unknown = [problem["loc"] for problem in error.errors() if problem["type"] in _UNKNOWN_FIELD]
-        if not unknown:
+        unknown_paths = [problem["loc"] for problem in error.errors() if problem["type"] in _UNKNOWN_FIELD]
+        if not unknown_paths:
             raise
-    known = deepcopy(known)
-    for *path, name in unknown:
-        parent: Any = known
-        for step in path:
-            parent = parent[step]
+    # Remove the nested unknown fields from a copy, because the caller may still use `data`.
+    known_fields = deepcopy(known_fields)
+    for *path, name in unknown_paths:
+        parent: Any = known_fields
+        for part in path:
+            parent = parent[part]
         del parent[name]
-    return kind.model_validate(known)
+    return model_class.model_validate(known_fields)
 
 
 @lru_cache(maxsize=64)
-def _names(kind: type[Wire]) -> frozenset[str]:
-    return frozenset(field.alias or name for name, field in kind.model_fields.items())
+def _names(model_class: type[Wire]) -> frozenset[str]:
+    """Return the JSON names of a model's fields."""
+    return frozenset(field.alias or name for name, field in model_class.model_fields.items())

@@ -1,4 +1,12 @@
-"""Who is told of which runs: an event of a watched run makes one question where it stands now."""
+"""Keeps the handles of runs up to date over HTTP.
+
+An event on the live stream says that a run has changed, but does not have the run's whole state. So `on_event` starts a
+*refresh*: a task that reads the run from the server, and passes an `Update` to the run's listeners. One read covers all
+the events that arrived before it was sent.
+
+`HttpEngine` starts to watch a run in three steps: it calls `mark`, reads the run, and calls `add`. An event may arrive
+between the read and `add`, so the newest event numbers of unwatched runs are remembered too.
+"""
 
 from __future__ import annotations
 
@@ -22,49 +30,54 @@ from osprotocol.errors import (
 )
 from osprotocol.protocol.events import Event
 
-# How many questions are under way at once when many runs change.
+# The most reads in flight at once.
 _AT_ONCE = 8
-# When the server cannot tell at the moment.
+# The delay before a failed read is retried.
 _ASK_AGAIN_S = 1.0
-# Runs whose last told event is remembered, for handles that are being made while it comes.
+# The most runs whose newest event number is remembered.
 _REMEMBERED = 1_000
 _log = logging.getLogger("osprotocol")
 
 
 class _Watch:
-    """One run that somebody watches.
+    """The state of one watched run.
 
     Attributes:
-        told: number of the last event that the listeners know.
-        events: what came since.
-        asking: a question where it stands is under way, or about to be.
-        is_stale: something came after that question was sent.
+        listeners: weak references to the methods that receive updates.
+        `told`: the number of the last event that the listeners have seen; 0 after `ask_all`, so that any state is
+        accepted.
+        events: the events that have arrived since then.
+        `asking`: the refresh task; None if there is none.
+        is_stale: whether the run must be read, or read again because it has changed since the last read was sent.
     """
 
     __slots__ = ("asking", "events", "is_stale", "listeners", "told")
 
-    def __init__(self, told: int) -> None:
+    def __init__(self, last_event: int) -> None:
         self.listeners: list[weakref.WeakMethod[Any]] = []
-        self.told = told
+        self.told = last_event
         self.events: list[Event] = []
         self.asking: asyncio.Task[None] | None = None
         self.is_stale = False
 
 
 class Watches:
-    """The runs that somebody watches.
+    """The watched runs of one client. It is true if there are any.
 
     Args:
-        calls: to the server.
-        on_first: called when there is something to watch.
+        calls: the transport to the server.
+        on_add: called whenever a listener is added, to make sure that the live stream is open.
     """
 
-    def __init__(self, calls: Calls, on_first: Callable[[], None]) -> None:
+    def __init__(self, calls: Calls, on_add: Callable[[], None]) -> None:
         self._calls = calls
-        self._on_first = on_first
+        self._on_first = on_add
         self._watch_by_run: dict[str, _Watch] = {}
         self._newest: dict[str, int] = {}
+        """The number of the newest event of each recently active run, watched or not. The least recent run is first."""
         self._forgotten = 0
+        """Increases whenever `_newest` may have missed an event: on an eviction from it, and after a gap in the
+        stream."""
         self._errors = ErrorLog()
         self._tasks: set[asyncio.Task[None]] = set()
         self._questions = asyncio.Semaphore(_AT_ONCE)
@@ -76,37 +89,38 @@ class Watches:
         return run_id in self._watch_by_run
 
     def mark(self) -> int:
-        """Take it before asking where a run stands that is to be watched, and give it to `add`."""
+        """Return a number to pass to `add`, by which it detects missed events. Call this before reading the run."""
         return self._forgotten
 
-    def add(self, run_id: str, told: int, listener: Listener, mark: int) -> Callable[[], None]:
-        """Tell a listener what happens to a run after an event; gives what ends it. The listener is held weakly.
+    def add(self, run_id: str, last_event: int, listener: Listener, generation: int) -> Callable[[], None]:
+        """Notify a listener of a run's changes from now on, and return a function that unsubscribes it.
 
         Args:
             run_id: the run.
-            told: number of the last event that the listener knows.
-            listener: a method; it is called while its object lives.
-            mark: from before `told` was read.
+            last_event: the number of the last event that the listener has seen.
+            listener: a bound method. It is held weakly, and unsubscribed when its object is collected.
+            generation: what `mark` returned before the run was read.
         """
-        watch = self._watch_by_run.setdefault(run_id, _Watch(told))
-        watch.told = min(watch.told, told)
+        watch = self._watch_by_run.setdefault(run_id, _Watch(last_event))
+        watch.told = min(watch.told, last_event)
 
-        def end(reference: weakref.WeakMethod[Any]) -> None:
+        def unsubscribe(reference: weakref.WeakMethod[Any]) -> None:
             if reference in watch.listeners:
                 watch.listeners.remove(reference)
                 if not watch.listeners and self._watch_by_run.get(run_id) is watch:
                     del self._watch_by_run[run_id]
 
-        reference = weakref.WeakMethod(listener, end)
+        reference = weakref.WeakMethod(listener, unsubscribe)
         watch.listeners.append(reference)
         self._on_first()
-        if self._newest.get(run_id, 0) > told or mark != self._forgotten:
-            self.ask(run_id)  # it went on while it was being read
-        return lambda: end(reference)
+        if self._newest.get(run_id, 0) > last_event or generation != self._forgotten:
+            self.ask(run_id)  # the run has changed since it was read, or may have
+        return lambda: unsubscribe(reference)
 
     def on_event(self, event: dict[str, Any]) -> None:
-        """Something happened on the server."""
+        """Record an event from the live stream, and refresh its run if that is watched."""
         run_id, number = event["runId"], event["number"]
+        # Remove the run first, so that it moves to the end of the dict.
         self._newest.pop(run_id, None)
         self._newest[run_id] = number
         if len(self._newest) > _REMEMBERED:
@@ -118,14 +132,14 @@ class Watches:
             self.ask(run_id)
 
     def ask_all(self) -> None:
-        """Ask where every watched run stands: nobody told for a while."""
-        self._forgotten += 1  # nor of those that are being read now, and watched next
+        """Refresh every watched run, because the live stream may have missed events."""
+        self._forgotten += 1  # so that `add` also refreshes runs that are being read now
         for run_id, watch in self._watch_by_run.items():
             watch.told = 0  # a failover of the database may have lost events
             self.ask(run_id)
 
     def ask(self, run_id: str) -> None:
-        """Ask where a run stands and tell its listeners; one question for everything that came before it is sent."""
+        """Mark a watched run as stale, and start its refresh task unless that is running."""
         watch = self._watch_by_run[run_id]
         watch.is_stale = True
         if watch.asking is None:
@@ -134,32 +148,38 @@ class Watches:
             watch.asking.add_done_callback(self._tasks.discard)
 
     async def _ask(self, run_id: str, watch: _Watch) -> None:
-        is_answered = True
+        """Read a run and notify its listeners, until the run is no longer stale."""
+        is_done = True
         try:
             while watch.is_stale:
                 async with self._questions:
                     if self._watch_by_run.get(run_id) is not watch:
-                        return  # nobody watches it any more
+                        return  # the run is no longer watched
                     watch.is_stale = False
-                    is_answered = await self._ask_once(run_id, watch, is_first=is_answered)
-                if not is_answered:
+                    is_done = await self._ask_once(run_id, watch, should_warn=is_done)
+                if not is_done:
                     watch.is_stale = True
                     await asyncio.sleep(_ASK_AGAIN_S)
         finally:
             watch.asking = None
 
-    async def _ask_once(self, run_id: str, watch: _Watch, *, is_first: bool) -> bool:
+    async def _ask_once(self, run_id: str, watch: _Watch, *, should_warn: bool) -> bool:
+        """Read a run once, and notify its listeners. Return False if the read must be retried.
+
+        `should_warn` is False after a failed read, so that a series of failures is logged once.
+        """
         try:
             detail = await self._calls.get(run_path(run_id))
-            ReceivedUpdate(detail)  # what is no answer of a server of ours is asked for again
+            ReceivedUpdate(detail)  # raises for a malformed response, which is then retried
         except RunNotFoundError:
             self._end(run_id, watch, None)
         except EngineClosedError:
             pass
         except (NotSignedInError, NotPermittedError) as error:
             _log.warning("no longer watching run %s: %s", run_id, error)
-        except Exception as error:  # noqa: BLE001 - its handles would wait for ever
-            if is_first:
+        # noqa: BLE001 - without a retry, the run's handles would wait forever
+        except Exception as error:  # noqa: BLE001
+            if should_warn:
                 _log.warning("cannot read run %s, trying again: %s", run_id, describe(error))
             return False
         else:
@@ -167,25 +187,25 @@ class Watches:
         return True
 
     def tell(self, detail: dict[str, Any]) -> None:
-        """Tell the listeners of a run where it stands, as a server answered."""
-        run_id, number = detail["id"], detail["event"]
+        """Pass a run's state to its listeners, unless they have seen a newer one. `detail` is a parsed `RunDetail`."""
+        run_id, event_number = detail["id"], detail["event"]
         watch = self._watch_by_run.get(run_id)
-        if watch is None or number < watch.told:
+        if watch is None or event_number < watch.told:
             return
-        happened = [event for event in watch.events if event.number <= number]
-        watch.events = watch.events[len(happened) :]
-        update = ReceivedUpdate(detail, happened)
-        update.may_rewind, watch.told = watch.told == 0, number
+        included_events = [event for event in watch.events if event.number <= event_number]
+        watch.events = watch.events[len(included_events) :]
+        update = ReceivedUpdate(detail, included_events)
+        update.may_rewind, watch.told = watch.told == 0, event_number
         if update.status.is_final:
             self._end(run_id, watch, update)
         else:
             self._call(watch, update)
 
-    def _end(self, run_id: str, watch: _Watch, last: Any) -> None:
-        """Nothing happens to the run any more."""
+    def _end(self, run_id: str, watch: _Watch, last_update: Any) -> None:
+        """Stop watching a run, and send its listeners the last update; None if the run was deleted."""
         if self._watch_by_run.get(run_id) is watch:
             del self._watch_by_run[run_id]
-        self._call(watch, last)
+        self._call(watch, last_update)
 
     def _call(self, watch: _Watch, update: Any) -> None:
         for reference in list(watch.listeners):
@@ -195,7 +215,7 @@ class Watches:
                     listener(update)
 
     async def close(self) -> None:
-        """Ask nothing any more, and let nobody wait for an answer."""
+        """Send None to all listeners, so that no handle keeps waiting, and cancel the refresh tasks."""
         for watch in self._watch_by_run.values():
             self._call(watch, None)
         self._watch_by_run.clear()
