@@ -1,1 +1,1 @@
-"""What every layer may use: the clock, ids, limits, the platform, and readers of URLs, durations and encodings."""
+"""The lowest layer: the clock, ids, limits, the platform, and parsers of URLs, durations and encodings."""

@@ -1,8 +1,11 @@
-"""The one place that asks for the time and sets timers.
+"""Reads the time and sets timers. No other module does, so that tests can substitute a virtual clock.
 
-Instants are integer microseconds since 1970-01-01 UTC; durations are integer microseconds unless a name says otherwise.
-The time is real even under freezegun and time-machine: timers must fire, and other processes share the database.
-`frozen_time.py` translates between it and the time that the user's code sees.
+An *instant* is an integer of microseconds since 1970-01-01 UTC. Durations are integer microseconds too, unless a name
+says otherwise.
+
+The time here is real even if the user's tests freeze it with freezegun or time-machine: timers must still fire, and
+other processes share the database. `frozen_time.py` translates between the real time and the time that the user's code
+sees. The two libraries are looked up in `sys.modules`, never imported.
 """
 
 from __future__ import annotations
@@ -22,33 +25,36 @@ US_PER_MS = 1_000
 US_PER_S = 1_000_000
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _RECHECK_S = 1.0
-"""How late a timer can be after the clock was set forward, or the machine slept."""
-# In a `partial`, because freezegun replaces these functions in the globals of every module.
+"""The longest that a timer sleeps before it reads the wall clock again. This bounds how late the timer can be after the
+clock was set forward, or the machine slept."""
+# freezegun replaces the functions of `time` in the globals of every module, but does not see them inside a `partial`.
+# If freezegun is already loaded, the time may be frozen by now, so use the originals that it has saved.
 _real_time_ns = partial[int](getattr(sys.modules.get("freezegun.api"), "real_time_ns", time.time_ns))
 _time_ns = system.finer_clock() or _real_time_ns
 _perf_counter = partial[float](getattr(sys.modules.get("freezegun.api"), "real_perf_counter", time.perf_counter))
 
 
 class Timer(Protocol):
-    """A timer that was set and can be taken back."""
+    """A scheduled callback that can be cancelled."""
 
     def cancel(self) -> None: ...
 
 
 class Clock(Protocol):
-    """What the engine needs to know about time. `SystemClock` is the real one, `testing.VirtualClock` another."""
+    """The engine's source of time and timers: `SystemClock` in production, `testing.VirtualClock` in tests."""
 
     def now(self) -> int:
-        """The current instant in microseconds since 1970 UTC."""
+        """Return the current instant in microseconds since 1970 UTC."""
 
     def call_at(self, when: int, callback: Callable[[], None]) -> Timer:
-        """Call back on the running event loop once the instant `when` has come, never before."""
+        """Schedule `callback` on the running event loop for the instant `when`. It is never called earlier."""
 
 
 class SystemClock:
     """The operating system's wall clock, with timers that follow it when it is set or the machine sleeps."""
 
     def now(self) -> int:
+        # time-machine patches the C functions themselves, so while it is active only its escape hatch is real.
         if getattr(sys.modules.get("time_machine"), "traveller_stack", None):
             with suppress(ValueError):  # another thread has just ended the travel
                 return int(sys.modules["time_machine"].escape_hatch.time.time_ns()) // 1_000
@@ -59,6 +65,8 @@ class SystemClock:
 
 
 class _SystemTimer:
+    """A timer for a wall-clock instant, which sleeps in short intervals until that instant has come."""
+
     __slots__ = ("_callback", "_clock", "_handle", "_when")
 
     def __init__(self, clock: SystemClock, when: int, callback: Callable[[], None]) -> None:
@@ -70,7 +78,7 @@ class _SystemTimer:
 
     def _arm(self) -> None:
         delay_s = (self._when - self._clock.now()) / US_PER_S
-        # The loop counts monotonic time; looking again keeps us on the wall clock after a jump.
+        # The loop's timers use monotonic time, so they would miss a jump of the wall clock during a long sleep.
         delay_s = min(max(delay_s, 0.0), _RECHECK_S)
         self._handle = asyncio.get_running_loop().call_later(delay_s, self._fire)
 
@@ -88,7 +96,10 @@ class _SystemTimer:
 
 
 def frozen_now(clock: Clock) -> int | None:
-    """The instant that freezegun or time-machine shows the user's code; None without them, and for a virtual clock."""
+    """Return the instant that freezegun or time-machine shows to the user's code.
+
+    Returns None if neither library is active, or if `clock` is a virtual clock.
+    """
     if not isinstance(clock, SystemClock):
         return None
     if getattr(sys.modules.get("freezegun.api"), "freeze_factories", None):
@@ -101,39 +112,43 @@ def frozen_now(clock: Clock) -> int | None:
 
 
 def monotonic_s() -> float:
-    """Seconds on a clock that is never set, for measuring how long something took in this process."""
+    """Return the seconds on a monotonic clock, for measuring elapsed time within this process."""
     return _perf_counter()
 
 
 def keep_ticking(loop: asyncio.AbstractEventLoop) -> None:
-    """Let the timers of this one loop run in real time from now on, unless it has a clock of its own."""
+    """Make an event loop's timers run in real time, even if freezegun freezes the time later.
+
+    This overrides `loop.time` on the instance. A loop that is not asyncio's own, or whose `time` is already overridden,
+    is left unchanged.
+    """
     if type(loop).__module__.startswith("asyncio.") and "time" not in vars(loop):
-        ahead_s = loop.time() - _perf_counter()
-        vars(loop)["time"] = lambda: _perf_counter() + ahead_s
+        offset_s = loop.time() - _perf_counter()
+        vars(loop)["time"] = lambda: _perf_counter() + offset_s
 
 
 def unfrozen(cls: type) -> Any:
-    """The real class for freezegun's `date` or `datetime`; any other class as it is."""
+    """Return the real class behind freezegun's fake `date` or `datetime`, and any other class unchanged."""
     return cls.__base__ if cls.__module__ == "freezegun.api" else cls
 
 
 def stand_still(seconds: float) -> None:
-    """Hold this thread, where nobody tells that another process has finished."""
+    """Block this thread. This is for polling, where no notification says that another process has finished."""
     time.sleep(seconds)
 
 
 def loop_s(loop: asyncio.AbstractEventLoop) -> float:
-    """Seconds on the clock of an event loop, which is never set either; from any thread."""
+    """Return the seconds on an event loop's monotonic clock. Any thread may call this."""
     return loop.time()
 
 
 def to_datetime(instant: int) -> datetime:
-    """The aware UTC datetime of an instant in microseconds."""
+    """Convert an instant in microseconds to an aware datetime in UTC."""
     return _EPOCH + timedelta(microseconds=instant)
 
 
 def from_datetime(moment: datetime) -> int:
-    """The instant of an aware datetime, in microseconds.
+    """Convert an aware datetime to an instant in microseconds.
 
     Raises:
         ValueError: the datetime has no time zone.
@@ -144,10 +159,10 @@ def from_datetime(moment: datetime) -> int:
 
 
 def to_iso(instant: int) -> str:
-    """ISO 8601 in UTC with milliseconds, the protocol's wire form."""
+    """Format an instant as the protocol sends it, such as ``2025-01-31T09:30:00.000Z``."""
     return f"{to_datetime(instant).isoformat(timespec='milliseconds')[:-6]}Z"
 
 
 def to_ms(duration: int | timedelta) -> int:
-    """Whole milliseconds of a duration given as milliseconds or as a timedelta, rounded up so nothing fires early."""
+    """Convert a timedelta to whole milliseconds, rounding up so that nothing fires early. An int is returned as is."""
     return -(-duration // timedelta(milliseconds=1)) if isinstance(duration, timedelta) else duration

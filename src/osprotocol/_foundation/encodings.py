@@ -1,4 +1,9 @@
-"""Reads the text of files and bodies that people bring: UTF-8, UTF-16 or UTF-32, with or without a byte order mark."""
+"""Decodes the files and request bodies that users supply.
+
+The text may be UTF-8, UTF-16 or UTF-32, with or without a byte order mark. `json.detect_encoding` tells these apart for
+any text, not only JSON: by the mark, or else by the zero bytes in the first characters. In each function, `what` is the
+name of the option or input, for error messages.
+"""
 
 from __future__ import annotations
 
@@ -21,51 +26,52 @@ def is_wide(data: bytes) -> bool:
 
 
 def decode_text(data: bytes, what: str, *, otherwise: str = "utf-8") -> str:
-    """Return the text in some bytes, without a byte order mark.
+    """Decode bytes, and remove any byte order mark.
 
     Args:
         data: the whole file or body.
-        what: its name, for errors.
-        otherwise: the encoding of bytes that are not Unicode, if something declares one.
+        what: the name of the input, for errors.
+        otherwise: the encoding to try if the detected one fails, for an input that declares its own.
 
     Raises:
-        InvalidOptionError: they are in another encoding, or no text.
+        InvalidOptionError: the bytes are in another encoding, or are not text.
     """
-    encoding = json.detect_encoding(data).removesuffix("-sig")  # by the mark, else by the zeros in the first character
+    encoding = json.detect_encoding(data).removesuffix("-sig")
     try:
         return data.decode(encoding).lstrip(BYTE_ORDER_MARK)
     except UnicodeDecodeError as error:
         line = data[: error.start].decode(encoding, "replace").count("\n") + 1
+    # These two names are returned only for a byte order mark, which leaves no doubt about the encoding.
     if encoding not in ("utf-16", "utf-32"):
         with suppress(UnicodeDecodeError):
             return data.decode(otherwise)
     raise InvalidOptionError(what, f"line {line} is not {encoding[:6].upper()} text; save it as UTF-8")
 
 
-def read_at_most(stream: BinaryIO, what: str, most_bytes: int) -> bytes:
-    """Return all of a stream, which may have no known size. UTF-16 may take twice the bytes.
+def read_at_most(stream: BinaryIO, what: str, max_bytes: int) -> bytes:
+    """Read a whole stream of unknown size, up to a limit. The limit is doubled for UTF-16 and UTF-32.
 
     Raises:
-        InvalidOptionError: there is more.
+        InvalidOptionError: the stream is over the limit.
     """
-    parts = [stream.read(_PART_BYTES)]
-    allowed = most_bytes * (2 if is_wide(parts[0]) else 1)
-    while len(parts[-1]) == _PART_BYTES:
-        parts.append(stream.read(_PART_BYTES))
-        if sum(map(len, parts)) > allowed:
-            raise InvalidOptionError(what, f"it is over the limit of {most_bytes >> 20} MiB; split it or pass less")
-    return b"".join(parts)
+    chunks = [stream.read(_PART_BYTES)]
+    allowed_bytes = max_bytes * (2 if is_wide(chunks[0]) else 1)
+    while len(chunks[-1]) == _PART_BYTES:
+        chunks.append(stream.read(_PART_BYTES))
+        if sum(map(len, chunks)) > allowed_bytes:
+            raise InvalidOptionError(what, f"it is over the limit of {max_bytes >> 20} MiB; split it or pass less")
+    return b"".join(chunks)
 
 
-def read_text_file(path: str | os.PathLike[str], what: str, most_bytes: int = limits.VALUE_BYTES) -> str:
-    """Return the text of a file, with the line ends of any system as line feeds. `what` is the option that names it.
+def read_text_file(path: str | os.PathLike[str], what: str, max_bytes: int = limits.VALUE_BYTES) -> str:
+    """Return the text of a file, with all line endings converted to line feeds.
 
     Raises:
-        InvalidOptionError: it cannot be read, or is no text.
+        InvalidOptionError: the file cannot be read, is too large, or is not text.
     """
     try:
         with Path(path).open("rb") as file:
-            text = decode_text(read_at_most(file, what, most_bytes), what)
+            text = decode_text(read_at_most(file, what, max_bytes), what)
     except InvalidOptionError as error:
         raise InvalidOptionError(what, f"cannot read {path}: {error.problem}") from None
     except (OSError, ValueError) as error:
@@ -74,7 +80,7 @@ def read_text_file(path: str | os.PathLike[str], what: str, most_bytes: int = li
 
 
 def as_utf8(body: bytes) -> bytes:
-    """Return a JSON body as UTF-8 without a byte order mark. One that is no text is left for its parser to reject."""
+    """Return a JSON body as UTF-8 without a byte order mark. Invalid text is left for the JSON parser to reject."""
     if json.detect_encoding(body) != "utf-8":
         with suppress(InvalidOptionError):
             return decode_text(body, "body").encode()

@@ -1,4 +1,11 @@
-"""Reads environment files with python-dotenv: those of ``osp --env-file``, and a ``.env`` that nobody has named."""
+"""Reads environment files with python-dotenv.
+
+`read_env_files` reads the files named by ``osp --env-file``. A ``.env`` file is never loaded by default, which may
+surprise a user who has set ``OSP_URL`` there, so `unread_url_advice` inspects that file only to give a hint.
+
+A *statement* is python-dotenv's `Binding`: an assignment, a name without a value, a comment, or text that could not be
+parsed.
+"""
 
 from __future__ import annotations
 
@@ -21,15 +28,16 @@ if TYPE_CHECKING:
 OPTION: Final = "--env-file"
 _NAME: Final = re.compile(r"[\w.:-]+")
 _NOT_UTF8: Final = re.compile("[\0\udc80-\udcff]")
-"""What remains of UTF-16 that was appended to a UTF-8 file, and of the bytes of a legacy encoding."""
+"""Matches the traces of other encodings: NULs from UTF-16 that was appended to a UTF-8 file, and the surrogates to
+which ``surrogateescape`` decodes the bytes of a legacy encoding."""
 
 
 def read_env_files(paths: Sequence[str]) -> dict[str, str]:
-    """Return the variables that some files set and the environment lacks. A later file overrides an earlier one.
+    """Return the variables that the files set and the environment lacks. A later file overrides an earlier one.
 
     Raises:
-        InvalidOptionError: a file cannot be read, or has a line that is not valid. The error never repeats the line,
-            which may have a secret.
+        InvalidOptionError: a file cannot be read, or has an invalid line. The error never quotes the line, which may
+            contain a secret.
     """
     statements: list[Binding] = []
     for path in paths:
@@ -42,9 +50,9 @@ def read_env_files(paths: Sequence[str]) -> dict[str, str]:
 
 
 def unread_url_advice(folder: Path, database: Path) -> str | None:
-    """Return what to say if the ``.env`` in a folder sets ``OSP_URL`` to something other than the default `database`.
+    """Return a hint if the ``.env`` in a folder sets ``OSP_URL`` to something other than the default `database`.
 
-    Nobody has asked to read that file, so nothing that is wrong with it is an error.
+    Returns None otherwise. The user has not asked for that file to be read, so a problem in it is never an error.
     """
     if address_in_environment() is not None:
         return None
@@ -69,7 +77,7 @@ def warn_of_unread_url(folder: Path, database: Path) -> None:
 
 
 def _encodable(text: str) -> str:
-    """Return a text that the environment accepts: if the locale lacks a character, as UTF-8, like a shell."""
+    """Return text that `os.environ` accepts. If the locale lacks a character, use UTF-8 bytes, as a shell would."""
     try:
         os.fsencode(text)
     except UnicodeEncodeError:
@@ -78,6 +86,7 @@ def _encodable(text: str) -> str:
 
 
 def _is_address_of(database: Path, address: str, folder: Path) -> bool:
+    """Return whether `address`, taken relative to `folder`, names the SQLite file `database`."""
     if is_postgres(address) or is_server(address):
         return False
     try:
@@ -102,7 +111,7 @@ def _parse(path: str) -> list[Binding]:
 
 
 def _problem_of(statement: Binding) -> str | None:
-    """Return what is wrong with a statement, as the end of a sentence about its line."""
+    """Return what is wrong with a statement, worded to follow "line 3 of FILE"; None if the statement is valid."""
     name, value = statement.key, statement.value
     if _NOT_UTF8.search(f"{name}={value}"):
         return "is not UTF-8 text; save the file as UTF-8"
@@ -116,13 +125,13 @@ def _problem_of(statement: Binding) -> str | None:
 
 
 def _line_of(statement: Binding) -> int:
-    """Return the line on which a statement begins. python-dotenv counts the empty lines before it as part of it."""
+    """Return the line on which a statement begins. python-dotenv's own number is that of any blank lines before it."""
     text = statement.original.string
     return statement.original.line + text.removesuffix(text.lstrip()).count("\n")
 
 
 def _values_of(statements: Iterable[Binding]) -> dict[str, str]:
-    """Return the values by name, with each ``${NAME}`` replaced from the environment, else from an earlier line."""
+    """Return the values by name, expanding each ``${NAME}`` from the environment, or else from an earlier line."""
     from dotenv.main import resolve_variables  # with `dotenv_values`, the file would override the environment here
 
     assigned = [(line.key, line.value) for line in statements if line.key is not None and line.value is not None]

@@ -1,4 +1,10 @@
-"""Ending the process by a deadline, whatever its threads do. Only for `osp`, and for a SIGTERM that nobody handles."""
+"""Ends the process by a deadline, even if threads are still running.
+
+Python cannot stop a thread, so a step that ignores a shutdown could keep the process alive, and overlap with its retry
+on another worker. A library must not end its host program, so this applies only when osprotocol owns the process: in
+the `osp` command (`cli/__init__.py`), and after a SIGTERM that the program does not handle (`_engine/signals.py`). The
+worker registers what has to happen at the exit in `_engine/worker/shutdown.py`.
+"""
 
 from __future__ import annotations
 
@@ -12,22 +18,23 @@ from typing import Final
 from osprotocol._foundation.platform import system
 
 CLEANUP_S: Final = 3.0
-"""The time for the last commits and for `atexit` functions, after the grace time."""
+"""The time allowed after the grace period for the last commits and for `atexit` functions."""
 STOP_NOTICE_S: Final = 2.0
-"""How much later than a step's process the worker may learn of a signal that was sent to both."""
+"""The longest delay between a step's process and its worker noticing a signal that was sent to both."""
 _STDERR = 2
 
 
 class ProcessExit:
-    """How this process ends.
+    """The plan for ending this process. The only instance is `process_exit`.
 
     Attributes:
-        is_ours: osprotocol ends the process once its engines are closed.
-        code: the exit code.
-        format_line: puts a message into the format of the log.
-        has_leftovers: the code of steps that were given up may still execute.
-        program_killers: functions that end what those steps have started.
-        releases: functions that let other workers take over runs, which is safe only when nothing else follows.
+        `is_ours`: whether osprotocol owns the process, and ends it once its engines are closed.
+        `code`: the exit code.
+        `format_line`: formats a message like a line of the log.
+        `has_leftovers`: whether steps that a shutdown stopped waiting for may still be executing.
+        `program_killers`: functions that kill the subprocesses that steps have started.
+        `releases`: functions that hand runs over to other workers. Steps of those runs may still be executing here, so
+        calling these is safe only immediately before the process ends.
     """
 
     def __init__(self) -> None:
@@ -35,14 +42,17 @@ class ProcessExit:
         self.reset()
 
     def reset(self) -> None:
-        """The end of the process is the program's business."""
+        """Restore the initial state, in which the host program decides when the process ends."""
         self.is_ours = self.has_leftovers = False
         self.code = 0
         self.releases: list[Callable[[], None]] = []
         self.program_killers: list[Callable[[], None]] = []
 
     def set_deadline(self, seconds: float, code: int) -> None:
-        """End the process after that time if it is still there. Any thread and any signal handler may call this."""
+        """Force an exit with `code` after `seconds`, if osprotocol owns the process.
+
+        This is safe to call from any thread or signal handler.
+        """
         if self.is_ours:
             self.code = code
             timer = threading.Timer(seconds, self._force)
@@ -50,19 +60,19 @@ class ProcessExit:
             timer.start()
 
     def last_line(self, message: str) -> bytes:
-        """Return a line of the log for `os.write`, which needs no lock that a thread could hold."""
+        """Format a log line for `os.write`, which unlike `logging` needs no lock that a stuck thread could hold."""
         return f"{self.format_line(message)}\n".encode()
 
     def _force(self) -> None:
         with suppress(OSError, ValueError):
-            if system.can_write_at_once(_STDERR):  # a full pipe must not hold this up too
+            if system.can_write_at_once(_STDERR):  # a full pipe must not block the exit
                 os.write(
                     _STDERR, self.last_line("osprotocol: code is still running after the time to stop; exiting anyway")
                 )
         self.exit_now(self.code)
 
     def exit_now(self, code: int) -> None:
-        """End the process, and the programs of its running steps."""
+        """Kill the subprocesses of running steps, and end the process without any other cleanup."""
         try:
             self._kill_programs()
         finally:
@@ -73,23 +83,26 @@ class ProcessExit:
             kill()
 
     def release_runs(self) -> None:
-        """Hand over the runs whose steps still execute. The caller must end the process at once."""
+        """Hand over the runs whose steps are still executing. The caller must then end the process at once."""
         flush_output()
         self._kill_programs()
         while self.releases:
             self.releases.pop()()
 
     def finish(self) -> None:
-        """As the last `atexit` function: hand over the runs that were kept, and end before their steps can go on."""
+        """Hand over any runs that a worker has kept, and then exit before their steps can continue.
+
+        This runs as the last `atexit` function.
+        """
         if self.releases:
             self.release_runs()
             os._exit(self.code)
 
 
 def flush_output() -> None:
-    """Write what `print` has buffered."""
+    """Flush standard output and standard error, which `os._exit` does not do."""
     for stream in (sys.stdout, sys.stderr):
-        with suppress(AttributeError, OSError, ValueError):  # it is missing or closed
+        with suppress(AttributeError, OSError, ValueError):  # the stream is None or closed
             stream.flush()
 
 

@@ -1,4 +1,4 @@
-"""Optional parts of the package, and what is said where one is used that is not installed."""
+"""Checks that an extra (a set of optional dependencies) is installed, so that an error can say what to install."""
 
 from __future__ import annotations
 
@@ -28,22 +28,23 @@ MODULES_BY_EXTRA = {
     "slack": (*_SERVER, "slack_sdk"),
     "sso": (*_SERVER, "joserfc"),
 }
+"""The top-level modules that each extra of `pyproject.toml` provides."""
 
 
 def has_extra(extra: str) -> bool:
-    """Whether all modules of an extra are installed; none of them is loaded for that."""
+    """Return whether all modules of an extra are installed, without importing them."""
     return all(find_spec(module) is not None for module in MODULES_BY_EXTRA[extra])
 
 
 def require_extra(extra: str, what: str) -> None:
-    """Refuse to go on without the modules of an extra.
+    """Import the modules of an extra.
 
     Args:
-        extra: as ``pip install '.[EXTRA]'`` names it.
-        what: what needs them.
+        extra: the name, as in ``pip install '.[EXTRA]'``.
+        what: the feature that needs the extra, for the error message.
 
     Raises:
-        MissingExtraError: one of them is not installed.
+        MissingExtraError: a module is not installed.
     """
     for module in MODULES_BY_EXTRA[extra]:
         try:

@@ -1,7 +1,13 @@
-"""Translates between the time that freezegun or time-machine shows the user's code, and the real time that is stored.
+"""Translates the datetimes that a user's test passes in to the clock by which the engine stores times.
 
-For an application under the pytest fixture, it translates real dates to the virtual time that is stored there. In all
-other cases, every function returns its time unchanged.
+There are two cases in which the two differ:
+
+- Under freezegun or time-machine, the user's code sees a *frozen* time, while the engine stores the real time.
+- Under the pytest fixture, the engine stores *virtual* time, while the application under test computes dates from the
+  real ``datetime.now()``.
+
+Either way, a translation keeps the distance from the present: "in one hour" stays in one hour. In all other cases,
+times are unchanged. An instant is an integer of microseconds since 1970.
 """
 
 from __future__ import annotations
@@ -14,8 +20,10 @@ _IMPORTED_AT = SystemClock().now()
 _EARLIEST = from_datetime(datetime.min.replace(tzinfo=UTC))
 _LATEST = from_datetime(datetime.max.replace(tzinfo=UTC))
 _STORED_WITHIN_US = 60 * US_PER_S
+"""The margin around this process's lifetime within which `real_bound` may take a datetime for a stored time."""
 _MONTH_US = 31 * 86_400 * US_PER_S
 _JUST_NOW_US = US_PER_S
+"""How far in the past an upper bound may be and still mean "until now"."""
 
 
 def shown_now(clock: Clock) -> int:
@@ -25,7 +33,7 @@ def shown_now(clock: Clock) -> int:
 
 
 def real_instant(moment: datetime, clock: Clock) -> int:
-    """Return the instant that is as far from the real time as a moment is from the frozen one."""
+    """Return the instant on the engine's `clock` for a datetime from the user's code, such as a start time."""
     if (ahead_us := _ahead_of_application(moment, clock)) is not None:
         return clock.now() + ahead_us
     frozen = frozen_now(clock)
@@ -33,7 +41,11 @@ def real_instant(moment: datetime, clock: Clock) -> int:
 
 
 def real_bound(moment: datetime, clock: Clock, *, is_lower: bool = False) -> datetime:
-    """Likewise for a bound on stored times. A time that was read from a run of this process is real already."""
+    """Translate a bound of a filter on stored times, such as ``started_after``, to the engine's `clock`.
+
+    This is like `real_instant`, except that the bound may have been read from a run, in which case it needs no
+    translation. `is_lower` is True for an "after" bound and False for a "before" bound.
+    """
     if moment.tzinfo is None:  # the caller rejects it
         return moment
     if (ahead_us := _ahead_of_application(moment, clock)) is not None:
@@ -45,29 +57,38 @@ def real_bound(moment: datetime, clock: Clock, *, is_lower: bool = False) -> dat
         return moment
     instant = from_datetime(moment)
     now = clock.now()
+    # Assume that the bound was read from a run if it is within this process's real lifetime, and nearer to the real
+    # time than to the frozen time. A wrong guess makes the filter select another period.
     is_recent = _IMPORTED_AT - _STORED_WITHIN_US <= instant <= now + _STORED_WITHIN_US
     if is_recent and abs(instant - now) < abs(instant - frozen):
         return moment
-    # While the time stands still, all that this process has done has happened at the frozen instant.
+    # If the frozen time does not tick (two readings are equal), then to the user everything in this process has
+    # happened at the frozen instant. A lower bound up to that instant must therefore reach back to the import.
     includes_standstill = is_lower and instant <= frozen and frozen_now(clock) == frozen
     return to_datetime(_shifted(moment, (_IMPORTED_AT if includes_standstill else now) - frozen))
 
 
 def for_server(moment: datetime | timedelta | None, clock: Clock) -> datetime | timedelta | None:
-    """Return the time of a start in a form that means the same to a server, whether its time is frozen too or not."""
+    """Return a start or expiry time in a form that means the same to a server, whether or not its time is frozen.
+
+    Under a frozen time, a future datetime becomes a timedelta. A past one stays a datetime, because a duration must be
+    positive.
+    """
     if not isinstance(moment, datetime) or (frozen := frozen_now(clock)) is None:
         return moment
     ahead = moment - to_datetime(frozen)
     if ahead > timedelta():
         return ahead
-    return min(moment, to_datetime(real_instant(moment, clock)))  # past on both clocks; a duration must be positive
+    return min(moment, to_datetime(real_instant(moment, clock)))  # the earlier one is in the past on both clocks
 
 
 def _ahead_of_application(moment: datetime, clock: Clock) -> int | None:
-    """Return how far a real date is ahead of ``datetime.now()``; None unless it is meant for the fixture's clock.
+    """Return how many microseconds a real date is ahead of ``datetime.now()``, under the fixture's virtual clock.
 
-    A date counts as real if it is within a month of the real time, and nearer to that than to the virtual time.
+    Returns None for any other clock, and for a date that seems to be in virtual time already. A date counts as real if
+    it is within a month of the real time, and nearer to that than to the virtual time.
     """
+    # The clocks in `testing/_guest_time.py` and `testing/_resting.py` have this attribute.
     if not getattr(clock, "takes_real_dates", False):
         return None
     instant, system_clock = from_datetime(moment), SystemClock()
@@ -77,4 +98,5 @@ def _ahead_of_application(moment: datetime, clock: Clock) -> int | None:
 
 
 def _shifted(moment: datetime, by_us: int) -> int:
+    """Return the instant `by_us` after a datetime, clamped to the range that `datetime` can represent."""
     return min(max(from_datetime(moment) + by_us, _EARLIEST), _LATEST)

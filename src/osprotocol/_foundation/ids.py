@@ -1,4 +1,9 @@
-"""Run ids and deterministic randomness. The only place, with `clock`, that reads the operating system's randomness."""
+"""Generates and validates run ids and names, and derives repeatable random values from a run's seed.
+
+Ids use Crockford's base 32 in lower case, so each character holds five bits. The `derived_` functions must return the
+same values in every release, because a replay computes them again. Apart from `clock.py`, only this module may use the
+operating system's randomness.
+"""
 
 from __future__ import annotations
 
@@ -24,16 +29,19 @@ _NAME_PATTERN = re.compile(r"[A-Za-z0-9_<][A-Za-z0-9_.:<>\-]*\Z")
 
 
 _LETTERS = bytes(ord(_ALPHABET[byte % 32]) for byte in range(256))
+"""A table for `bytes.translate` that turns each random byte into a character of the alphabet."""
 _PAIRS = [first + second for first in _ALPHABET for second in _ALPHABET]
+"""The two characters for each 10-bit number, which lets `_base32` encode two characters per lookup."""
 
 
 def _base32(number: int, characters: int) -> str:
+    """Encode the lowest bits of a number as exactly `characters` characters, most significant first."""
     pairs = [_PAIRS[number >> shift & 1_023] for shift in range(10 * ((characters - 1) // 2), -1, -10)]
     return "".join(pairs)[-characters:]
 
 
 class Ids:
-    """Makes ids that sort by the time they were made and can be shortened to their first characters.
+    """Generates random values, and run ids that sort by creation time and can be abbreviated to a prefix.
 
     Args:
         seed: makes the random part reproducible, for tests; without it the operating system's randomness is used.
@@ -41,13 +49,14 @@ class Ids:
 
     def __init__(self, seed: int | None = None) -> None:
         self._random = random.SystemRandom() if seed is None else random.Random(seed)
+        # For speed, `run_id` caches the encoded time of the latest millisecond, and a supply of random characters.
         self._millisecond = -1
         self._time = self._letters = ""
         self._pool = 0
         self._pool_bits = 0
 
     def bits(self, count: int) -> int:
-        """That many random bits; drawn from a pool so that one id does not cost one system call."""
+        """Return an integer of `count` random bits, at most 4,096. A pool of bits saves a system call for each use."""
         if self._pool_bits < count:
             self._pool = self._random.getrandbits(4_096)
             self._pool_bits = 4_096
@@ -57,15 +66,15 @@ class Ids:
         return value
 
     def fraction(self) -> float:
-        """A random number from 0 up to, not including, 1."""
+        """Return a random number in the range [0, 1)."""
         return self.bits(53) / (1 << 53)
 
     def secret(self) -> str:
-        """256 random bits as 52 characters: what only its holder may know."""
+        """Return a new secret: 256 random bits as 52 characters."""
         return _base32(self.bits(256), 52)
 
     def token_id(self) -> str:
-        """The id of a token, which is no secret: 12 characters."""
+        """Return a new id for a token: 12 characters, which are not secret."""
         return _base32(self.bits(60), 12)
 
     def run_id(self, now: int) -> str:
@@ -80,20 +89,20 @@ class Ids:
 
 
 def random_uuid() -> str:
-    """An id that no other pass or process has, also under a seed."""
+    """Return a UUID that is unique across passes and processes, even in a test that seeds `Ids`."""
     from uuid import uuid4  # slow to import, since it loads `platform`
 
     return str(uuid4())
 
 
 def derived_id(*parts: str) -> str:
-    """The id that these parts always give: for idempotency keys and child runs."""
+    """Return an id that depends only on `parts`, for idempotency keys and child runs."""
     digest = hashlib.sha256("\x00".join(parts).encode()).digest()
     return _base32(int.from_bytes(digest[:13], "big"), RUN_ID_CHARACTERS)
 
 
 def derived_uuid(seed: str, position: str) -> UUID:
-    """The version 4 UUID that a run's seed gives at a position of its code."""
+    """Return the version 4 UUID that is determined by a run's seed and an operation's position."""
     from uuid import UUID
 
     digest = hashlib.sha256(f"uuid\x00{seed}\x00{position}".encode()).digest()
@@ -101,40 +110,48 @@ def derived_uuid(seed: str, position: str) -> UUID:
 
 
 def derived_fraction(seed: str, position: str) -> float:
-    """The number from 0 up to, not including, 1 that a run's seed gives at a position of its code."""
+    """Return the number in the range [0, 1) that is determined by a run's seed and an operation's position."""
     digest = hashlib.sha256(f"random\x00{seed}\x00{position}".encode()).digest()
+    # Keep 53 of the 64 bits, which is as many as a float holds exactly.
     return (int.from_bytes(digest[:8], "big") >> 11) / (1 << 53)
 
 
 def typed_id(value: str) -> str:
-    """The id that somebody means who types it in any letter case. What is no id is left for the lookup to reject."""
+    """Return an id that a person has typed, in lower case.
+
+    A value that is not ASCII text, apart from the ellipsis of a `short_id`, is returned unchanged for the lookup to
+    reject.
+    """
     is_plain = isinstance(value, str) and (value.isascii() or value.removeprefix("…").isascii())  # type: ignore[redundant-expr]
     return value.lower() if is_plain else value
 
 
 def short_id(run_id: str) -> str:
-    """Return a run's id as the console shows it: its end, where runs of the same moment differ."""
+    """Abbreviate a run id for the console. This keeps the end, since runs that start together share the beginning."""
     return run_id if len(run_id) <= _SHORT_CHARACTERS else f"…{run_id[-_SHORT_CHARACTERS:]}"
 
 
 def id_ending(text: str) -> str | None:
-    """Return the end of a run id that a text may be: a `short_id` or more, with or without its dots."""
-    found = _SHORT_ID.fullmatch(text)
-    return found[1] if found else None
+    """Return the suffix of a run id that a text could be, or None if it cannot be one.
+
+    A suffix is at least as long as a `short_id` and shorter than a whole id. Leading dots are optional, and removed.
+    """
+    match = _SHORT_ID.fullmatch(text)
+    return match[1] if match else None
 
 
 def check_run_reference(value: str) -> str:
-    """Return a run id, its beginning or a short id, as a lookup takes it.
+    """Validate a run id, a prefix of one or a `short_id`, and return it in lower case for a lookup.
 
     Raises:
-        InvalidNameError: it is none of them.
+        InvalidNameError: the value is none of these.
     """
     typed = typed_id(value)
     return typed if id_ending(typed) else check_id(typed)
 
 
 def check_id(value: str, what: str = "run id") -> str:
-    """The id itself, if it is one.
+    """Validate an id and return it. `what` names the id in the error.
 
     Raises:
         InvalidNameError: empty, too long, or with characters that no id has.
@@ -143,7 +160,7 @@ def check_id(value: str, what: str = "run id") -> str:
 
 
 def check_name(value: str, what: str) -> str:
-    """The name of a workflow or step itself, if it is one.
+    """Validate a name, such as a workflow's or a step's, and return it. `what` names it in the error.
 
     Raises:
         InvalidNameError: empty, too long, or with characters outside ASCII letters, digits and ``_ . : -``.
@@ -152,10 +169,10 @@ def check_name(value: str, what: str) -> str:
 
 
 def check_queue(name: str, option: str) -> str:
-    """Return the name of a queue.
+    """Validate the name of a queue and return it.
 
     Raises:
-        InvalidOptionError: it is not a name.
+        InvalidOptionError: the name is invalid. The error refers to `option`.
     """
     try:
         return check_name(name, "queue name")
@@ -163,13 +180,15 @@ def check_queue(name: str, option: str) -> str:
         raise InvalidOptionError(option, str(error)) from None
 
 
-def _check(value: object, what: str, characters: int, pattern: re.Pattern[str], allowed: str) -> str:
+def _check(value: object, what: str, max_characters: int, pattern: re.Pattern[str], allowed_description: str) -> str:
     if not isinstance(value, str):
         raise InvalidNameError(what, repr(value)[:60], "it is not text")
     if not value:
         raise InvalidNameError(what, value, "it is empty")
-    if len(value) > characters:
-        raise InvalidNameError(what, value[:40] + "…", f"{len(value)} characters are over the limit of {characters}")
+    if len(value) > max_characters:
+        raise InvalidNameError(
+            what, value[:40] + "…", f"{len(value)} characters are over the limit of {max_characters}"
+        )
     if not pattern.match(value):
-        raise InvalidNameError(what, value, f"only {allowed} are allowed")
+        raise InvalidNameError(what, value, f"only {allowed_description} are allowed")
     return value

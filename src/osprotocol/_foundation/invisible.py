@@ -1,8 +1,8 @@
-"""The one list of invisible characters: what shows as nothing, reorders text or controls a terminal.
+"""Finds and replaces invisible characters: those that show as nothing, reorder text or control a terminal.
 
-It has Unicode's Default_Ignorable_Code_Point, the categories Cc, Cf, Cs, Zl and Zp, the blank Braille pattern and the
-specials that have no glyph. Pages, messages, the terminal and logs mark these characters, and names are compared
-without them.
+Such characters can make a text look different from what it says. Pages, messages, the terminal and logs therefore show
+them as visible marks, and names are compared without them. The list consists of Unicode's Default_Ignorable_Code_Point,
+the categories Cc, Cf, Cs, Zl and Zp, the blank Braille pattern, and the specials that have no glyph.
 """
 
 from __future__ import annotations
@@ -23,8 +23,12 @@ _PICTOGRAPH = (
 _ARABIC = r"\u0620-\u065f\u066e-\u06d3\u06d5\u06fa-\u06ff\u0750-\u077f\u08a0-\u08c9"
 _INDIC = r"\u0900-\u0dff"
 _VIRAMA = r"\u094d\u09cd\u0a4d\u0acd\u0b4d\u0bcd\u0c4d\u0ccd\u0d4d\u0dca"
+"""The signs that suppress a consonant's vowel in Indic scripts. A joiner after one may end a word."""
 _FLAGS = "|".join("".join(chr(0xE0000 + ord(letter)) for letter in tag) for tag in ("gbeng", "gbsct", "gbwls"))
-# In these places an invisible character changes how its neighbours are drawn, so it hides nothing.
+"""The sequences of invisible tag characters that turn a black flag into that of England, Scotland or Wales."""
+# In these contexts an invisible character only changes how its neighbors are drawn, so it hides nothing. In order:
+# variation selectors and joiners in emoji, keycap emoji, regional flags, joiners within Arabic words, joiners within
+# Indic words, and joiners after a virama.
 _SHAPING = "|".join(
     (
         rf"(?<=[{_PICTOGRAPH}])(?:[\ufe0e\ufe0f]?\u200d(?=[{_PICTOGRAPH}])|[\ufe0e\ufe0f])",
@@ -36,19 +40,19 @@ _SHAPING = "|".join(
     )
 )
 PATTERN = f"(?=[{_INVISIBLE}])(?:({_SHAPING})|[{_INVISIBLE}])"
-"""Matches an invisible character. Group 1 matches instead where it is part of an emoji or of a word."""
+"""Matches an invisible character. Group 1 is set if the match is a legitimate part of an emoji or a word."""
 
 _ANY = re.compile(f"[{_INVISIBLE}]")
 _IN_TEXT = re.compile(PATTERN)
 
 
 def has_invisible(text: str) -> bool:
-    """Whether a text has any invisible character, even one that is part of an emoji or a word."""
+    """Return whether a text has any invisible character, even as part of an emoji or a word."""
     return _ANY.search(text) is not None
 
 
 def strip_invisible(text: str) -> str:
-    """A text without any invisible character, for comparisons."""
+    """Return a text with all invisible characters removed, for comparisons."""
     return _ANY.sub("", text)
 
 
@@ -62,15 +66,18 @@ def replace_invisible(text: str, replace: Callable[[str], str], *, lines: bool =
     """
     if text.isascii() and text.isprintable():
         return text
-    kept = "\n\t" if lines else ""
-    return _IN_TEXT.sub(lambda found: found[0] if found[1] or found[0] in kept else replace(found[0]), text)
+    kept_characters = "\n\t" if lines else ""
+    return _IN_TEXT.sub(lambda match: match[0] if match[1] or match[0] in kept_characters else replace(match[0]), text)
 
 
 def mark_invisible(text: object, *, lines: bool = True) -> str:
-    """Text for a message to people, with marks such as ``[U+202E]``."""
+    """Return text for a message to people, with invisible characters shown as marks such as ``[U+202E]``.
+
+    With `lines`, line feeds and tabs are kept.
+    """
     return replace_invisible(str(text), lambda character: f"[U+{ord(character):04X}]", lines=lines)
 
 
 def escape_invisible(text: object, *, lines: bool = False) -> str:
-    r"""Text for a terminal or a log, with escapes such as ``\x1b``."""
+    r"""Return text for a terminal or a log, with invisible characters shown as escapes such as ``\x1b``."""
     return replace_invisible(str(text), lambda character: character.encode("unicode_escape").decode(), lines=lines)

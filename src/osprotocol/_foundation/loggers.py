@@ -1,8 +1,10 @@
-"""Keeps our loggers enabled when the application configures logging.
+"""Keeps osprotocol's loggers enabled when the application configures logging.
 
-`dictConfig` and `fileConfig` by default disable each existing logger that they do not name, and ours exist before the
-application is imported. They have no hook, but they visit the loggers in the order of their names. So a marker before
-ours notes which are enabled, and a marker after them enables those again. One that was disabled on purpose stays so.
+By default, `dictConfig` and `fileConfig` disable every existing logger that the configuration does not name, and
+osprotocol's loggers exist before the application is imported. These functions offer no hook, but they visit the loggers
+in the order of their names. So two dummy loggers, the *markers*, act as hooks: the one that sorts first records which
+loggers are enabled, and the one that sorts last enables those again. A logger that was disabled on purpose stays
+disabled.
 """
 
 from __future__ import annotations
@@ -12,10 +14,11 @@ from collections.abc import Callable
 
 _kept_names: set[str] = set()
 _enabled: list[logging.Logger] = []
+"""The protected loggers that were enabled when the current configuration call reached the first marker."""
 
 
 class _Marker(logging.Logger):
-    """Logs nothing, and calls a function whenever it is disabled."""
+    """A dummy logger that calls a function whenever its `disabled` attribute is set to True."""
 
     def __init__(self, name: str, on_disable: Callable[[], None]) -> None:
         super().__init__(name)
@@ -31,6 +34,7 @@ class _Marker(logging.Logger):
 def keep_enabled(*names: str) -> None:
     """Exempt loggers and their children from ``disable_existing_loggers``."""
     _kept_names.update(names)
+    # "_" sorts before all lower-case letters, and "~" after them.
     for marker in (_Marker("_osprotocol", _note_enabled), _Marker("~osprotocol", _enable_again)):
         logging.root.manager.loggerDict.setdefault(marker.name, marker)
 
@@ -38,8 +42,9 @@ def keep_enabled(*names: str) -> None:
 def _note_enabled() -> None:
     prefixes = tuple(f"{name}." for name in _kept_names)
     logger_by_name = logging.root.manager.loggerDict.copy()
-    kept = [logger for name, logger in logger_by_name.items() if f"{name}.".startswith(prefixes)]
-    _enabled[:] = [logger for logger in kept if isinstance(logger, logging.Logger) and not logger.disabled]
+    protected = [logger for name, logger in logger_by_name.items() if f"{name}.".startswith(prefixes)]
+    # `loggerDict` also holds placeholders for the parents of loggers, which the `isinstance` check skips.
+    _enabled[:] = [logger for logger in protected if isinstance(logger, logging.Logger) and not logger.disabled]
 
 
 def _enable_again() -> None:

@@ -1,4 +1,9 @@
-"""Tells libraries from the user's code: by name where the answer decides a result, by path where it is only a hint."""
+"""Distinguishes library code from the user's code.
+
+There are two tests. `is_infrastructure` goes by a fixed list of package names, so its answer is the same on every
+machine; use it where the answer decides a result. `is_installed` goes by the file's path, which can differ between
+deployments, so it is only a hint.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +14,7 @@ from functools import lru_cache
 from types import FrameType
 
 INSTRUMENTATION = frozenset(("ddtrace", "elasticapm", "logfire", "newrelic", "opentelemetry", "sentry_sdk", "wrapt"))
-"""Packages that wrap the coroutines of others."""
+"""Monitoring packages, which wrap the coroutines of other packages."""
 _FRAMEWORKS = (
     "claude_agent_sdk deepagents fastmcp langchain langchain_anthropic langchain_classic langchain_community "
     "langchain_core langchain_mcp_adapters langchain_openai langgraph langgraph_sdk langsmith litellm mcp osprotocol "
@@ -23,8 +28,9 @@ _CLIENTS = (
 _KNOWN = INSTRUMENTATION | {*_FRAMEWORKS.split(), *_CLIENTS.split(), *sys.stdlib_module_names}
 _INSTALLED = re.compile(r".*[/\\](?:site|dist)-packages[/\\][^/\\]+")
 PYTHON = os.path.dirname(os.__file__) + os.sep
+"""The folder of the standard library, with a trailing separator."""
 application_packages: set[str] = set()
-"""Those that define a workflow or a step. They are no libraries, even if they are installed."""
+"""The top-level packages that define a workflow or a step. They count as the user's code even if installed."""
 
 
 def package_of(module: object) -> str:
@@ -40,26 +46,32 @@ def module_of(frame: FrameType) -> str:
 def is_infrastructure(module: str) -> bool:
     """Return whether a module belongs to Python, to a framework that has an adapter, or to a well-known client."""
     package = package_of(module)
-    if package == "agents":  # users give their own packages this name too
+    if package == "agents":  # the OpenAI Agents SDK, but users give their own packages this name too
         return "agents.function_schema" in sys.modules
     return package in _KNOWN
 
 
 def note_application(function: object) -> None:
-    """Count the package of a workflow or a step among the `application_packages`."""
+    """Add the package of a workflow's or step's function to `application_packages`, unless it is infrastructure."""
     if not is_infrastructure(module := getattr(function, "__module__", "builtins")):
         application_packages.add(package_of(module))
 
 
 def installed_root(file: str) -> str | None:
-    """Return the path of the installed package or module that has a file; None if the file is not installed."""
-    found = _INSTALLED.match(file)
-    return found[0] if found else None
+    """Return the entry of ``site-packages`` that contains a file, such as ``.../site-packages/httpx``.
+
+    Returns None if the file is not under ``site-packages`` or ``dist-packages``.
+    """
+    match = _INSTALLED.match(file)
+    return match[0] if match else None
 
 
 @lru_cache(maxsize=1_024)
 def is_installed(module: str) -> bool:
-    """Return whether a module is Python's, ours or installed. For the user's packages, each deploy may change that."""
+    """Return whether a loaded module is part of the standard library, of osprotocol or of an installed package.
+
+    The user's own package may be installed in one deployment and not in the next.
+    """
     file = getattr(sys.modules.get(module), "__file__", None)
     if file is None:
         return module in sys.builtin_module_names

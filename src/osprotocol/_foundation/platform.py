@@ -1,4 +1,8 @@
-"""What differs between operating systems. Only the locks and watches of a database file differ elsewhere."""
+"""Hides the differences between operating systems, and detects forks.
+
+`system` is the module `systems/posix.py` or `systems/windows.py`; `systems/interface.py` documents its functions. The
+only other platform-specific code is that which locks and watches a database file.
+"""
 
 from __future__ import annotations
 
@@ -19,12 +23,13 @@ else:
 
 system: Final[System] = _system
 DESCRIPTORS: Final = 65_536
-"""The limit on open files that `osp` requests. More is of no use, and subprocesses of steps would inherit it."""
+"""The limit on open files that `osp` requests. A higher one is of no use, and steps' subprocesses would inherit it."""
 STOP_SIGNALS: Final[tuple[signal.Signals, ...]] = tuple(
     getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP", "SIGBREAK") if hasattr(signal, name)
 )
 """The signals that ask a process to end."""
 _process = os.getpid()
+"""The id of the process for which `_resets` are up to date. It differs from `os.getpid()` just after a fork."""
 _resets: list[Callable[[], object]] = []
 _lock_by_process: dict[int, threading.Lock] = {}
 
@@ -35,10 +40,10 @@ def is_windows() -> bool:
 
 
 def check_sqlite() -> None:
-    """Check that this system has the locks that a database file needs.
+    """Check that this system has the file locks that a SQLite database needs.
 
     Raises:
-        UnsupportedPlatformError: it lacks them.
+        UnsupportedPlatformError: the system is not Linux, macOS or Windows.
     """
     if sys.platform not in ("linux", "darwin", "win32"):
         raise UnsupportedPlatformError(sys.platform, "SQLite")
@@ -58,7 +63,7 @@ def check_embedded(*, on_postgres: bool) -> None:
     """Check that an engine can run in this process.
 
     Raises:
-        UnsupportedPlatformError: it cannot.
+        UnsupportedPlatformError: this system does not support the chosen database.
     """
     if on_postgres:
         check_posix("PostgreSQL")
@@ -67,7 +72,7 @@ def check_embedded(*, on_postgres: bool) -> None:
 
 
 def raise_descriptor_limit() -> None:
-    """Raise the process's limit on open files, which macOS sets to 256. Only for a process that is ours."""
+    """Raise the limit on open files, which is only 256 on macOS. Call this only if osprotocol owns the process."""
     system.raise_descriptor_limit(DESCRIPTORS)
 
 
@@ -78,24 +83,33 @@ def at_fork(**hooks: Callable[[], object]) -> None:
 
 
 def after_any_fork(reset: Callable[[], object]) -> None:
-    """Call a function in a forked child. If C code forks without Python's hooks, `notice_fork` calls it."""
+    """Register a function to be called once in each forked child.
+
+    Unlike `at_fork`, this also covers a fork by C code that skips Python's hooks, as uWSGI's does. The function is then
+    called at the child's next `notice_fork`.
+    """
     _resets.append(reset)
 
 
 def notice_fork() -> None:
-    """Call the functions of `after_any_fork`, if this is a child that has not done so."""
+    """Call the functions registered with `after_any_fork`, if the process has forked since they were last called.
+
+    Call this before using state that a fork invalidates.
+    """
     global _process
-    if _process != (process := os.getpid()):
-        with _lock_by_process.setdefault(process, threading.Lock()):
-            if _process != process:
+    if _process != (pid := os.getpid()):
+        # Each process has its own lock, because an inherited lock may be held by a thread that the child lacks.
+        with _lock_by_process.setdefault(pid, threading.Lock()):
+            if _process != pid:
                 for reset in _resets:
                     reset()
-                _process = process
+                _process = pid
 
 
 def is_uwsgi_master() -> bool:
     """Return whether uWSGI may fork this process, which it does without Python's hooks and without holding the GIL."""
     uwsgi: Any = sys.modules.get("uwsgi")
+    # Only a uWSGI server's own `uwsgi` module has `masterpid`. Its workers are numbered from 1.
     return hasattr(uwsgi, "masterpid") and not uwsgi.worker_id() and uwsgi.masterpid() in (0, os.getpid())
 
 

@@ -1,4 +1,7 @@
-"""Reads ``Retry-After`` (RFC 9110, 10.2.3): how long the other side asks us to wait."""
+"""Parses ``Retry-After`` (RFC 9110, 10.2.3), the header in which a server says how long to wait before a retry.
+
+Delays are in microseconds, and `now` is in microseconds since 1970.
+"""
 
 from __future__ import annotations
 
@@ -13,28 +16,37 @@ from osprotocol._foundation.clock import US_PER_S, from_datetime
 
 _MAX_WAIT_US: Final = 86_400 * US_PER_S
 _CAUSES: Final = 8
+"""How many exceptions of a chain `delay_us_of` inspects. The bound also ends a cyclic chain."""
 _SECONDS: Final = re.compile(r"[0-9]+(\.[0-9]+)?")
 
 
 def retry_after_us(headers: Mapping[str, Any], now: int) -> int | None:
-    """Return the wait that a response asks for, at most a day; None if it names none.
+    """Return the delay that a response's headers ask for, capped at a day; None if they ask for none.
 
-    A date counts from the response's own ``Date`` if it has one, so the two clocks may differ.
+    The header holds either seconds or a date. A date is measured from the response's own ``Date`` header if there is
+    one, so the server's clock need not agree with ours.
     """
-    by_name = {str(name).lower(): str(value).strip() for name, value in headers.items()}
+    value_by_name = {str(name).lower(): str(value).strip() for name, value in headers.items()}
     for name, unit_us in (("retry-after-ms", 1_000), ("retry-after", US_PER_S)):  # model providers send the first
-        if _SECONDS.fullmatch(text := by_name.get(name, "")):
+        if _SECONDS.fullmatch(text := value_by_name.get(name, "")):
             return int(min(float(text) * unit_us, _MAX_WAIT_US))
-    until = _instant(by_name.get("retry-after", ""))
-    return None if until is None else min(max(until - (_instant(by_name.get("date", "")) or now), 0), _MAX_WAIT_US)
+    retry_at = _instant(value_by_name.get("retry-after", ""))
+    return (
+        None
+        if retry_at is None
+        else min(max(retry_at - (_instant(value_by_name.get("date", "")) or now), 0), _MAX_WAIT_US)
+    )
 
 
 def delay_us_of(error: BaseException | None, now: int) -> int:
-    """Return the wait that the error of a provider's client asks for, or one of its causes; 0 if none does."""
+    """Return the delay that an HTTP client's exception, or one of its causes, asks for; 0 if there is none.
+
+    Clients expose the delay as ``error.response.headers``, ``error.headers`` or ``error.retry_after``.
+    """
     for _ in range(_CAUSES):
         if error is None:
             break
-        for headers in (getattr(one, "headers", None) for one in (getattr(error, "response", None), error)):
+        for headers in (getattr(source, "headers", None) for source in (getattr(error, "response", None), error)):
             if isinstance(headers, Mapping) and (delay := retry_after_us(headers, now)):
                 return delay
         if isinstance(seconds := getattr(error, "retry_after", None), int | float) and 0 < seconds < math.inf:
@@ -44,6 +56,7 @@ def delay_us_of(error: BaseException | None, now: int) -> int:
 
 
 def _instant(text: str) -> int | None:
+    """Parse an HTTP date to microseconds since 1970; return None if the text is not a date."""
     try:
         moment = parsedate_to_datetime(text)
         return from_datetime(moment if moment.tzinfo else moment.replace(tzinfo=UTC))

@@ -1,7 +1,13 @@
-"""Our handler on the root logger, in processes that are ours: the `osp` command, and those of steps.
+"""A root logging handler that can avoid printing a record that the application has already printed.
 
-The application may add handlers of any class at any time, and their filters may have state. So nothing predicts which
-of them will print a record: `watch_logging` observes it, and our handler comes last.
+The `osp` command (`cli/log_output.py`) and step processes (`_runtime/processes/reporting.py`) add a subclass of
+`RootHandler` to the root logger. The application may add handlers of any class at any time, and their filters may have
+state, so it is impossible to predict which of them will print a record. Instead, `watch_logging` patches `logging` and
+the standard streams to observe each record:
+
+1. `_call_handlers` starts a `_Dispatch`, and lets `logging` call the handlers.
+2. `RootHandler.handle` only postpones itself. `_note_acceptance` and `_note_write` record what the others do.
+3. `_call_handlers` marks the record if it was printed, and then calls the postponed handlers.
 """
 
 from __future__ import annotations
@@ -19,10 +25,11 @@ from logging.handlers import MemoryHandler, QueueHandler, QueueListener
 from typing import Any, Final
 
 _PRINTED: Final = "_osp_is_printed"
-"""An attribute of a record, so that it goes with the record from a step's process to the worker."""
+"""The attribute that marks a printed record. It travels with the record from a step's process to the worker."""
 _CONSOLE_DESCRIPTORS: Final = (1, 2)
 
 _log = logging.getLogger("osprotocol.logging")
+# This logger warns only once: the first record takes the semaphore, which is never released.
 _unused_warning = threading.Semaphore()
 _log.addFilter(lambda record: _unused_warning.acquire(blocking=False))  # also covers the records of step processes
 _listener_by_queue_id: weakref.WeakValueDictionary[int, QueueListener] = weakref.WeakValueDictionary()
@@ -30,7 +37,14 @@ _listener_by_queue_id: weakref.WeakValueDictionary[int, QueueListener] = weakref
 
 @dataclass(slots=True)
 class _Dispatch:
-    """One record on its way through the handlers."""
+    """What has happened to one record while `logging` passes it to the handlers.
+
+    Attributes:
+        `record`: the record being handled.
+        `accepted_by`: the handlers whose filters let the record through.
+        `postponed`: the `RootHandler`s that will handle the record after all other handlers.
+        `has_printed`: whether this thread wrote to standard output or error in the meantime.
+    """
 
     record: logging.LogRecord
     accepted_by: list[logging.Handler] = field(default_factory=list)
@@ -46,10 +60,10 @@ _thread = _ThreadState()
 
 
 class RootHandler(logging.Handler):
-    """Gets a record after all of the application's handlers, so it can ask `is_printed`."""
+    """A handler that receives each record after the application's handlers, so that it can check `is_printed`."""
 
     def handle(self, record: logging.LogRecord) -> Any:
-        """Filter and emit the record, once the other handlers have had it."""
+        """Postpone the record if it is still being dispatched; otherwise filter and emit it."""
         dispatch = _thread.dispatch
         if dispatch is None or dispatch.record is not record:
             return super().handle(record)
@@ -70,9 +84,10 @@ def is_printed(record: logging.LogRecord) -> bool:
 
 
 def watch_logging() -> ExitStack:
-    """Observe what handlers print, and calls of ``basicConfig``. Closing what this returns undoes it.
+    """Patch `logging` and the standard streams to observe what handlers print, and calls of ``basicConfig``.
 
-    Call it before the application is imported, which may bind these functions to names of its own.
+    Call this before the application is imported, since it may keep its own references to the patched functions. Closing
+    the returned stack removes the patches.
     """
     undo = ExitStack()
     _wrap(undo, logging.Logger, "callHandlers", _call_handlers)
@@ -85,24 +100,25 @@ def watch_logging() -> ExitStack:
     return undo
 
 
-def _wrap(undo: ExitStack, holder: object, name: str, around: Callable[..., Any]) -> None:
+def _wrap(undo: ExitStack, target: object, name: str, around: Callable[..., Any]) -> None:
     """Replace a function with one that calls `around` with the original and the arguments."""
-    original = getattr(holder, name)
+    original = getattr(target, name)
 
     @functools.wraps(original)
     def wrapper(*args: Any, **kwargs: Any) -> Any:
         return around(original, *args, **kwargs)
 
     def restore() -> None:
-        if getattr(holder, name) is wrapper:  # else a library has wrapped ours, which must stay
-            setattr(holder, name, original)
+        if getattr(target, name) is wrapper:  # else a library has wrapped ours, which must stay
+            setattr(target, name, original)
 
-    setattr(holder, name, wrapper)
+    setattr(target, name, wrapper)
     undo.callback(restore)
 
 
 def _call_handlers(original: Callable[..., None], logger: logging.Logger, record: logging.LogRecord) -> None:
-    outer = _thread.dispatch  # a handler may log
+    """Wrap `Logger.callHandlers`: run the application's handlers, and then the postponed `RootHandler`s."""
+    outer = _thread.dispatch  # dispatches nest if a handler itself logs
     dispatch = _thread.dispatch = _Dispatch(record)
     try:
         original(logger, record)
@@ -117,6 +133,7 @@ def _call_handlers(original: Callable[..., None], logger: logging.Logger, record
 
 
 def _note_acceptance(original: Callable[..., Any], handler: logging.Handler, record: logging.LogRecord) -> Any:
+    """Wrap `Handler.handle`, which returns whether the handler's filters let the record through."""
     passed = original(handler, record)
     if passed and _thread.dispatch is not None:
         _thread.dispatch.accepted_by.append(handler)
@@ -124,6 +141,7 @@ def _note_acceptance(original: Callable[..., Any], handler: logging.Handler, rec
 
 
 def _note_write(original: Callable[..., int], /, *args: Any, **kwargs: Any) -> int:
+    """Wrap `write` of a standard stream, to notice output during a dispatch."""
     dispatch = getattr(_thread, "dispatch", None)  # finalizers may print after Python has cleared this module
     if dispatch is not None:
         dispatch.has_printed = True
@@ -131,11 +149,13 @@ def _note_write(original: Callable[..., int], /, *args: Any, **kwargs: Any) -> i
 
 
 def _note_listener(original: Callable[..., None], listener: QueueListener) -> None:
+    """Wrap `QueueListener.start`, so that a `QueueHandler`'s queue can be traced to the listener's handlers."""
     _listener_by_queue_id[id(listener.queue)] = listener
     original(listener)
 
 
 def _basic_config(original: Callable[..., None], /, **options: Any) -> None:
+    """Wrap `logging.basicConfig`, to warn if only a `RootHandler` keeps it from taking effect."""
     handlers = list(logging.root.handlers)
     original(**options)
     # With a handler of the application there too, the call would have no effect in any program.
@@ -152,7 +172,7 @@ def _leads_to_console(handler: logging.Handler | None, record: logging.LogRecord
             return _leads_to_console(target, record)
         case QueueHandler(queue=queue):
             listener = _listener_by_queue_id.get(id(queue))
-            # Without one, another process or the application's own thread reads the queue, and may print.
+            # With no known listener, another process or an application thread reads the queue. Assume that it prints.
             return listener is None or _will_print(listener, record)
         case _:
             return False

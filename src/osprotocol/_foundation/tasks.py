@@ -1,4 +1,4 @@
-"""Tasks of the event loop: starting and ending them, and giving code context variables of its own without one."""
+"""Starts and cancels asyncio tasks, and awaits code with other context variables without creating a task."""
 
 from __future__ import annotations
 
@@ -12,27 +12,34 @@ from weakref import WeakKeyDictionary
 
 T = TypeVar("T")
 _probed: WeakKeyDictionary[asyncio.AbstractEventLoop, tuple[object, bool]] = WeakKeyDictionary()
+"""For each loop, the task factory that `is_eager` last tested, and whether that factory is eager."""
 
 
 def start_task(
     coroutine: Coroutine[Any, Any, T], loop: asyncio.AbstractEventLoop | None = None, **options: Any
 ) -> asyncio.Task[T]:
-    """Like `asyncio.create_task`, but the code never begins before this returns, whatever the loop's task factory."""
+    """Create a task whose code does not begin before this call returns, even if the loop's task factory is eager."""
     loop = loop or asyncio.get_running_loop()
     if sys.version_info >= (3, 12) and is_eager(loop):
+        # Constructing the task directly bypasses the factory.
         return asyncio.Task(coroutine, loop=loop, **options)
     return loop.create_task(coroutine, **options)
 
 
 def is_eager(loop: asyncio.AbstractEventLoop) -> bool:
-    """Return whether a loop begins its tasks at once. Only a trial shows that, since factories wrap each other."""
+    """Return whether a loop's task factory runs new tasks immediately, as `asyncio.eager_task_factory` does.
+
+    Factories can wrap each other, so the only reliable test is to create an empty task and see whether it is already
+    done.
+    """
     factory = loop.get_task_factory()
-    if (factory := getattr(factory, "previous", factory)) is None:  # that of `ctx.host` does not count
+    # `ctx.host` installs a factory that wraps the application's, which it keeps as `previous`.
+    if (factory := getattr(factory, "previous", factory)) is None:
         return False
-    known = _probed.get(loop)
-    if known is None or known[0] is not factory:
-        known = _probed[loop] = factory, Context().run(loop.create_task, _nothing()).done()
-    return known[1]
+    probe = _probed.get(loop)
+    if probe is None or probe[0] is not factory:
+        probe = _probed[loop] = factory, Context().run(loop.create_task, _nothing()).done()
+    return probe[1]
 
 
 async def _nothing() -> None:
@@ -41,17 +48,21 @@ async def _nothing() -> None:
 
 async def cancel_all(*tasks: asyncio.Task[Any] | None) -> None:
     """Cancel tasks, and wait until they have ended; None is one that never began."""
-    begun = [task for task in tasks if task is not None]
-    for task in begun:
+    started = [task for task in tasks if task is not None]
+    for task in started:
         task.cancel()
-    await asyncio.gather(*begun, return_exceptions=True)
+    await asyncio.gather(*started, return_exceptions=True)
 
 
 @types.coroutine
 def within(variables: Context, awaitable: Awaitable[T]) -> Generator[Any, Any, T]:
-    """Await something in this task, with other context variables."""
-    code: Any = awaitable.__await__() if hasattr(awaitable, "__await__") else awaitable  # else it is a generator
-    resume: Callable[[Any], Any] = code.send
+    """Await `awaitable` in the current task, but with the context variables of `variables`.
+
+    This does by hand what ``await`` does, so that each resumption can go through `Context.run`: it passes each future
+    that the code yields up to the task, and each result or exception back down.
+    """
+    generator: Any = awaitable.__await__() if hasattr(awaitable, "__await__") else awaitable  # or a generator
+    resume: Callable[[Any], Any] = generator.send
     value: Any = None
     while True:
         try:
@@ -60,6 +71,6 @@ def within(variables: Context, awaitable: Awaitable[T]) -> Generator[Any, Any, T
             result: T = stop.value
             return result
         try:
-            resume, value = code.send, (yield awaited)
+            resume, value = generator.send, (yield awaited)
         except BaseException as thrown:  # noqa: BLE001 - handed to the code, as await does
-            resume, value = code.throw, thrown
+            resume, value = generator.throw, thrown

@@ -1,4 +1,9 @@
-"""What the URL of a database or server names. No error here quotes a URL: any part of a wrong one may be a password."""
+"""Interprets the address that a user passes to `connect` or sets in ``OSP_URL``.
+
+An *address* is the URL of a server (`is_server`), the URL of a PostgreSQL database (`is_postgres`), or else the path of
+a SQLite file (`path_of`). Almost any text is a valid path, so `path_of` rejects likely mistakes instead of creating an
+empty database with a strange name. No error here quotes a URL, because any part of a malformed one may be a password.
+"""
 
 from __future__ import annotations
 
@@ -16,13 +21,16 @@ _POSTGRES: Final = re.compile(r"postgres(?:ql)?(?:\+\w+)?:", re.IGNORECASE)
 _SQLITE_WITH_DRIVER: Final = re.compile(r"sqlite\+(?:pysqlite|aiosqlite)://", re.IGNORECASE)
 _SCHEME: Final = re.compile(r"([A-Za-z][A-Za-z0-9+]{0,30})://")
 _PLAIN_PATH: Final = re.compile(r"/[^/]|///|\.\.?[/\\]|[A-Za-z]:[/\\]")
+"""Matches a beginning that only a path has: one or three slashes, a dot or two and a slash, or a drive letter."""
 _KEYWORDS: Final = re.compile(r"(?:^|[\s;])dbname\s*=|^(?:host|user|server)\s*=.*[\s;]\w+\s*=", re.IGNORECASE)
+"""Matches a connection string of keywords, such as ``host=db dbname=app``."""
 _VARIABLE: Final = re.compile(r"\$[{(]|(?<![^/\\\"'])\$[A-Za-z_]|\$[A-Z_]{2}|%[A-Z_]\w{2,}%|\{\{")
+"""Matches an unexpanded variable of a shell or template: ``${X}``, ``$(X)``, ``$NAME``, ``%NAME%`` or ``{{``."""
 _FORMS: Final = "use a path, postgresql://USER@HOST/DATABASE or http://HOST:PORT"
 
 
 def is_url(value: object) -> bool:
-    """Return whether a value has one of the types of `text_of`."""
+    """Return whether a value has a type that `text_of` accepts."""
     return isinstance(value, str | os.PathLike) or hasattr(value, "render_as_string") or _is_pydantic_url(value)
 
 
@@ -31,10 +39,10 @@ def _is_pydantic_url(value: object) -> bool:
 
 
 def text_of(url: Any) -> str:
-    """Return the text of a string, a path, Pydantic's URL, or SQLAlchemy's, whose ``str()`` lacks the password.
+    """Convert a string, a path, or a URL object of Pydantic or SQLAlchemy to an address.
 
     Raises:
-        InvalidOptionError: it is something else.
+        InvalidOptionError: the value has another type.
     """
     if not is_url(url):
         kinds = "a string, a path, or a URL of SQLAlchemy or Pydantic"
@@ -46,13 +54,15 @@ def text_of(url: Any) -> str:
 
         # Pydantic has escaped the path, but what follows the prefix ``sqlite:`` is taken literally.
         return unquote(text) if (text := str(url)).startswith("sqlite:") else text
+    # SQLAlchemy's `str()` hides the password. Naming the driver makes `path_of` apply SQLAlchemy's rules for paths.
     return re.sub("^sqlite:", "sqlite+pysqlite:", url.render_as_string(hide_password=False))
 
 
 def without_line_end(address: str) -> str:
-    """Return an address without the carriage return that a shell keeps from a file with Windows line ends.
+    """Strip a trailing line break, such as the carriage return that a shell keeps from a Windows text file.
 
-    A file that an earlier release has created under such a name stays in use, since it holds runs.
+    Old releases only: they created SQLite files with the line break in the name. If such a file exists, it holds runs,
+    so the address is returned unchanged with a warning.
     """
     trimmed = address.rstrip("\r\n")
     if trimmed == address or is_server(address) or is_postgres(address):
@@ -90,18 +100,21 @@ def is_postgres(address: str) -> bool:
 def may_have_password(text: str) -> bool:
     """Return whether a text looks like a URL or connection string with a password, however misspelled."""
     scheme = _SCHEME.match(text)
+    # A login is "user:password@", so look for an "@" after the first colon that follows the scheme.
     has_login = "@" in text[scheme.end() if scheme else 0 :].partition(":")[2] and not _PLAIN_PATH.match(text)
     return has_login or PASSWORD_SETTING.search(text) is not None
 
 
 def path_of(address: str) -> str:
-    """Return the path in an address that is neither a server's nor PostgreSQL's.
+    """Return the path of the SQLite file in an address that is neither a server's nor PostgreSQL's.
 
-    ``sqlite:`` is only a prefix, so ``sqlite:///x.db`` is ``/x.db``. With a driver, the rules are SQLAlchemy's.
+    ``sqlite:`` is only a prefix, so ``sqlite:///x.db`` is ``/x.db``. With a driver, SQLAlchemy's rules apply, so
+    ``sqlite+pysqlite:///x.db`` is the relative path ``x.db``.
 
     Raises:
-        InvalidOptionError: it is meant as something else, so no file of that name must be made.
+        InvalidOptionError: the address does not seem to be meant as a file, so no file must be created for it.
     """
+    # Old releases only: 0.1 had an engine for Restate.
     if address.lower().startswith("restate:") and ("://" in address or not os.path.isfile(address)):
         raise InvalidOptionError(
             "url",
@@ -117,6 +130,7 @@ def path_of(address: str) -> str:
         problem = f"'{scheme[1]}://' is not supported" if scheme else "does not begin with a valid scheme"
         raise InvalidOptionError("url", f"{problem}; {_FORMS}")
     path = system.path_in_url(address.removeprefix("sqlite:"))
+    # An existing file is accepted however odd its name is. The checks below only prevent creating one.
     if _exists(path):
         return path
     if may_have_password(path) or _KEYWORDS.search(path):
@@ -127,21 +141,22 @@ def path_of(address: str) -> str:
 
 
 def _exists(path: str) -> bool:
-    """As `os.path.exists`, which would swallow the `TimeoutError` of an alarm during a blocking call."""
+    """Return whether a path exists. `os.path.exists` would swallow a `TimeoutError` raised by an alarm's handler."""
     return "\0" not in path and os.access(path, os.F_OK)
 
 
 def _expanded(path: str) -> str:
-    """Return a path, unless a file or folder would be made that is named like a variable."""
-    rest, name = path.rstrip("/"), path
-    while name and not _exists(rest):
-        rest, name = os.path.split(rest)
+    """Return the path unchanged, or raise if a part that does not exist yet looks like an unexpanded variable."""
+    parent, name = path.rstrip("/"), path
+    while name and not _exists(parent):
+        parent, name = os.path.split(parent)
         if _VARIABLE.search(name):
             raise InvalidOptionError("url", f"{name!r:.60} looks like a variable that was not expanded; {_FORMS}")
     return path
 
 
 def _sqlalchemy_path(rest: str) -> str:
+    """Return the file named by `rest`, the part of a SQLAlchemy URL after ``://``."""
     from urllib.parse import unquote
 
     path = unquote(rest[1:])

@@ -1,1 +1,1 @@
-"""The two implementations of `platform.system`. Each can be imported on any system."""
+"""The POSIX and Windows implementations of `platform.system`. Each can be imported on any system."""

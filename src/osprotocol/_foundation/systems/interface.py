@@ -1,4 +1,8 @@
-"""What osprotocol asks of an operating system. The modules `posix` and `windows` implement `System`."""
+"""The operations that differ between operating systems.
+
+The modules `posix.py` and `windows.py` each implement the protocol `System` with module-level functions and constants.
+Callers use `platform.system`, which is the right module for this machine.
+"""
 
 from __future__ import annotations
 
@@ -11,14 +15,14 @@ if TYPE_CHECKING:
 
 
 class Access(NamedTuple):
-    """Who can open a file.
+    """A summary of who can open a file, for warnings about its permissions.
 
     Attributes:
-        permissions: as the system's users know them, such as ``mode 0600``.
-        is_private: they admit only the owner and the machine's administrators.
-        is_open_to_all: all users of the machine can open it.
-        others: who else can open it, if anyone.
-        remedy: the command that makes it private.
+        `permissions`: the permissions in the system's usual wording, such as ``mode 0600``.
+        `is_private`: whether only the owner and the machine's administrators have access.
+        `is_open_to_all`: whether all users of the machine can open the file.
+        `others`: a phrase for who else has access, such as "users of its group"; None if there is nobody to name.
+        `remedy`: the shell command that makes the file private.
     """
 
     permissions: str
@@ -36,14 +40,14 @@ class Supervised(NamedTuple):
 
 
 class System(Protocol):
-    """An operating system.
+    """The functions and constants that each operating system's module provides.
 
     Attributes:
-        OPEN_FILES_TOOL: the program that shows who has a file open, as advice names it.
-        NEEDS_REUSEADDR: without ``SO_REUSEADDR``, a server cannot listen again right after a restart.
-        CAN_WAIT_FOR_LOCKS: SQLite may ask the system to wait for a lock, instead of trying it again and again.
-        FILES_MAY_BE_BUSY: an operation on a file can fail only because another program is looking at it.
-        STOPPED_EXIT_CODES: of a subprocess that got the signal that also stops its parent.
+        OPEN_FILES_TOOL: the program that shows who has a file open, as error messages name it.
+        NEEDS_REUSEADDR: whether a server needs ``SO_REUSEADDR`` to listen again right after a restart.
+        CAN_WAIT_FOR_LOCKS: whether SQLite may block in the system until a lock is free, instead of polling.
+        FILES_MAY_BE_BUSY: whether a file operation can fail merely because another program has the file open.
+        STOPPED_EXIT_CODES: the exit codes of a subprocess that was ended by the signal that also stops its parent.
     """
 
     OPEN_FILES_TOOL: str
@@ -61,7 +65,7 @@ class System(Protocol):
         """Return why another user may have written a file or folder; None if there is no reason to think so."""
 
     def access_to(self, file: Path) -> Access:
-        """Return who can open a file."""
+        """Return who can open a file, and how to make the file private."""
 
     def create_private_file(self, file: Path) -> None:
         """Create a file that only this user can open. Raise `FileExistsError` if the name is taken."""
@@ -70,7 +74,7 @@ class System(Protocol):
         """Create a folder that only this user can enter. Raise `FileExistsError` if the name is taken."""
 
     def share_like(self, original: Path, copy: Path) -> None:
-        """Open a private copy to those who can use its original, as far as that is possible."""
+        """Give a private copy the access rights of its original, as far as that is possible."""
 
     def protect_like(self, database: Path, companions: Sequence[Path]) -> None:
         """Keep the files that SQLite has created beside a private database private too."""
@@ -84,30 +88,33 @@ class System(Protocol):
         """Return the type of the file system that holds a path; None if the system does not say."""
 
     def is_device_name(self, name: str) -> bool:
-        """Return whether a file name means a device in every folder."""
+        """Return whether a file name is reserved for a device in every folder, as ``NUL`` is on Windows."""
 
     def has_record_lock(self, file: Path) -> bool:
-        """Return whether another process has a POSIX lock on a file."""
+        """Return whether another process has a POSIX lock on a file, as the workers of old releases do."""
 
     def sync_folder(self, folder: Path) -> None:
-        """Make the names in a folder survive a power cut, which syncing its files does not."""
+        """Flush a folder's entries to disk. Syncing a file does not make its name survive a power cut."""
 
     # ------------------------------------------------------------------ this process
 
     def finer_clock(self) -> Callable[[], int] | None:
-        """Return a replacement for `time.time_ns`, if that is too coarse to tell which event came first."""
+        """Return a more precise replacement for `time.time_ns`; None if that is precise enough to order events."""
 
     def descriptor_limit(self) -> int | None:
         """Return how many files and sockets this process can have open; None if there is no limit."""
 
     def raise_descriptor_limit(self, wanted: int) -> None:
-        """Raise that limit as far as the system allows, up to `wanted`."""
+        """Raise the limit on open files as far as the system allows, up to `wanted`."""
 
     def start_supervised(self, command: Sequence[str], environment: Mapping[str, str]) -> Supervised:
-        """Start a process that shares our terminal, and that calls `heed_supervisor`."""
+        """Start a child process that shares our terminal and can be stopped gracefully, as `cli/reload.py` needs.
+
+        The child must call `heed_supervisor`.
+        """
 
     def heed_supervisor(self) -> None:
-        """In a process of `start_supervised`, let `ask_to_stop` reach us."""
+        """In a child of `start_supervised`, arrange to receive SIGTERM when the parent calls `ask_to_stop`."""
 
     def silence_signal_wakeups(self) -> None:
         """Turn off the warning about a failed write to the event loop's wake-up socket, where that loses no signal.
@@ -116,7 +123,7 @@ class System(Protocol):
         """
 
     def replace_process(self, command: Sequence[str], environment: Mapping[str, str]) -> NoReturn:
-        """Execute another program instead of this one, for whoever waits for this process."""
+        """Replace this program with another, like `os.execve`. A parent that waits gets the new program's exit code."""
 
     # ------------------------------------------------------------------ the terminal
 
@@ -136,7 +143,7 @@ class System(Protocol):
         """Return whether a terminal reads a line without showing it, as for a password."""
 
     def can_write_at_once(self, descriptor: int) -> bool:
-        """Return whether writing a line cannot wait for the reader of a pipe."""
+        """Return whether a line can be written without blocking on a full pipe."""
 
     def is_broken_pipe(self, error: OSError) -> bool:
         """Return whether a write to a standard stream has failed because its reader is gone."""

@@ -1,4 +1,8 @@
-"""`System` on Linux and macOS. Modules that Windows lacks, or that are slow to load, are imported where needed."""
+"""Implements `System` for Linux and macOS. `interface.py` documents each function and constant.
+
+This file must be importable on Windows too, so modules that Windows lacks are imported inside functions, as are those
+that are slow to load.
+"""
 
 from __future__ import annotations
 
@@ -23,10 +27,11 @@ NEEDS_REUSEADDR = True
 CAN_WAIT_FOR_LOCKS = True
 FILES_MAY_BE_BUSY = False
 STOPPED_EXIT_CODES: tuple[int, ...] = (-signal.SIGTERM, 128 + signal.SIGTERM)
-"""The second is the exit code of a shell whose command was terminated."""
+"""Python reports a signal as its negative number. A shell whose command was terminated exits with 128 plus the
+number."""
 
 _OPEN_MAX = 10_240
-"""Of macOS, which may report no limit on open files, but rejects one above this."""
+"""The highest limit on open files that macOS accepts, even when it reports that there is no hard limit."""
 _MOUNT_TIMEOUT_S = 5
 _READ_BYTES = 4_096
 
@@ -40,7 +45,7 @@ def user_name() -> str:
 
 
 def name_of_user(uid: int) -> str:
-    """The name of a user of this machine; the number where it has none."""
+    """Return the name of a user of this machine, or the uid as text if the user has no name."""
     import pwd
 
     try:
@@ -50,22 +55,23 @@ def name_of_user(uid: int) -> str:
 
 
 def why_untrusted(place: Path) -> str | None:
-    trusted = {os.geteuid()}
+    trusted_uids = {os.geteuid()}
     if os.geteuid() == 0:
-        # Who works as root with sudo controls what root does here anyway, so that person's files are root's own. Git
-        # does the same since CVE-2022-24765.
+        # The person who ran sudo controls what root does here anyway, so trust that person's files too. Git has done
+        # the same since CVE-2022-24765.
         with contextlib.suppress(ValueError):
-            trusted.add(int(os.environ.get("SUDO_UID", "")))
-    found = place.stat()
-    if found.st_uid not in trusted:
-        return f"{place} belongs to {name_of_user(found.st_uid)}"
-    if found.st_mode & stat.S_IWOTH:
+            trusted_uids.add(int(os.environ.get("SUDO_UID", "")))
+    status = place.stat()
+    if status.st_uid not in trusted_uids:
+        return f"{place} belongs to {name_of_user(status.st_uid)}"
+    if status.st_mode & stat.S_IWOTH:
         return f"all users can write to {place}"
     return None
 
 
 def access_to(file: Path) -> Access:
     mode, folder_mode = stat.S_IMODE(file.stat().st_mode), file.resolve().parent.stat().st_mode
+    # To open a file, a user also needs the execute permission on its folder.
     is_open_to_group = mode & stat.S_IRWXG and folder_mode & stat.S_IXGRP
     return Access(
         permissions=f"mode {mode:04o}",
@@ -85,17 +91,18 @@ def create_private_folder(folder: Path) -> None:
 
 
 def share_like(original: Path, copy: Path) -> None:
-    found = original.stat()
-    mode = stat.S_IMODE(found.st_mode)
+    status = original.stat()
+    mode = stat.S_IMODE(status.st_mode)
     try:
-        os.chown(copy, found.st_uid if os.geteuid() == 0 else -1, found.st_gid)
+        # Only root may change the owner; -1 leaves it unchanged.
+        os.chown(copy, status.st_uid if os.geteuid() == 0 else -1, status.st_gid)
     except PermissionError:
-        mode &= ~stat.S_IRWXG  # those rights were given to another group
+        mode &= ~stat.S_IRWXG  # the copy has another group, which must not get the original group's rights
     copy.chmod(mode)
 
 
 def protect_like(database: Path, companions: Sequence[Path]) -> None:
-    """SQLite gives them the database's mode."""
+    """Do nothing, because SQLite creates the companion files with the database's mode."""
 
 
 # ---------------------------------------------------------------------- files
@@ -106,13 +113,14 @@ def path_in_url(text: str) -> str:
 
 
 def filesystem_of(path: Path) -> str | None:
-    real = os.path.realpath(path)
-    mounts = _linux_mounts() if sys.platform == "linux" else _bsd_mounts(os.stat(real).st_dev)
-    best, kind = "", None
+    real_path = os.path.realpath(path)
+    mounts = _linux_mounts() if sys.platform == "linux" else _bsd_mounts(os.stat(real_path).st_dev)
+    # The deepest mount that contains the path wins. Of several mounts on one folder, the last hides the others.
+    longest_prefix, kind = "", None
     for mount, mount_kind in mounts:
         prefix = mount.rstrip("/") + "/"
-        if (real + "/").startswith(prefix) and len(prefix) >= len(best):
-            best, kind = prefix, mount_kind
+        if (real_path + "/").startswith(prefix) and len(prefix) >= len(longest_prefix):
+            longest_prefix, kind = prefix, mount_kind
     return kind
 
 
@@ -122,22 +130,26 @@ def _linux_mounts() -> list[tuple[str, str]]:
         lines = Path("/proc/self/mountinfo").read_text(encoding="utf-8").splitlines()
     except OSError:
         return []
+    # Before " - ", the fifth field is the folder, with spaces escaped in octal. After it, the first is the type.
     halves = [line.split(" - ", 1) for line in lines if " - " in line]
     return [(mount.split()[4].replace("\\040", " "), source.split()[0]) for mount, source in halves]
 
 
 @cache
 def _bsd_mounts(device: int) -> list[tuple[str, str]]:
-    """Return the folder and the type of each mount. That takes a program, so it is read anew only for a new device."""
+    """Return the folder and the type of each mount, from the output of the `mount` program.
+
+    `device` serves only as the cache key, so that the program runs again only for a device not seen before.
+    """
     import subprocess
 
     try:
-        listed = subprocess.run(["/sbin/mount"], capture_output=True, check=True, timeout=_MOUNT_TIMEOUT_S).stdout
+        output = subprocess.run(["/sbin/mount"], capture_output=True, check=True, timeout=_MOUNT_TIMEOUT_S).stdout
     except (OSError, subprocess.SubprocessError) as error:  # any unreachable share can hold it up
         _log.warning("cannot tell whether the database is on a local disk, as it must be: %s", error)
         return []
     # Each line is SOURCE on FOLDER (TYPE) or SOURCE on FOLDER (TYPE, OPTIONS). The folder may have parentheses too.
-    return re.findall(r"^.*? on (/.*) \(([^,()\n]+)[^(\n]*\)$", os.fsdecode(listed), re.MULTILINE)
+    return re.findall(r"^.*? on (/.*) \(([^,()\n]+)[^(\n]*\)$", os.fsdecode(output), re.MULTILINE)
 
 
 def is_device_name(name: str) -> bool:
@@ -156,7 +168,7 @@ def has_record_lock(file: Path) -> bool:
 
 
 def sync_folder(folder: Path) -> None:
-    with contextlib.suppress(OSError):  # some file systems cannot; SQLite takes it like that as well
+    with contextlib.suppress(OSError):  # some file systems cannot sync a folder; SQLite ignores that too
         descriptor = os.open(folder, os.O_RDONLY | os.O_CLOEXEC)
         try:
             os.fsync(descriptor)
@@ -200,7 +212,7 @@ def start_supervised(command: Sequence[str], environment: Mapping[str, str]) -> 
 
 
 def heed_supervisor() -> None:
-    """The system delivers its signal."""
+    """Do nothing, because the parent sends a real signal."""
 
 
 def silence_signal_wakeups() -> None:
@@ -248,6 +260,7 @@ def hides_typed_line(descriptor: int) -> bool:
     import termios
 
     try:
+        # Item 3 has the local modes. A password prompt leaves line input (ICANON) on, and turns ECHO off.
         modes = termios.tcgetattr(descriptor)[3]
     except termios.error:
         return False

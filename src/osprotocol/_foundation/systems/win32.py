@@ -1,6 +1,11 @@
-"""The calls of the Windows API that Python does not wrap. Names in capitals are Microsoft's.
+"""Bindings for the Windows API calls that Python does not wrap. Names in capitals follow Microsoft's.
 
-They use ctypes, so that a client of a server needs no compiled package for them. A failure raises `OSError`.
+The bindings use ctypes, so that a client of a server needs no compiled package. A failed call raises `OSError`. The
+terms for permissions are those of Windows:
+
+- A *SID* identifies a user or group, and is written like ``S-1-5-18``.
+- An *ACL* is a file's list of permissions. Each entry (*ACE*) has a SID and a bit mask of rights.
+- A *security descriptor* holds a file's owner and ACL. *SDDL* is its text form.
 """
 
 from __future__ import annotations
@@ -48,7 +53,7 @@ _SIGNATURES_BY_LIBRARY: dict[str, dict[str, tuple[Any, ...]]] = {
         "SetFileSecurityW": (_BOOL, _TEXT, _DWORD, _POINTER),
     },
 }
-"""The type of each function's result, then those of its arguments."""
+"""For each function, the type of its result followed by the types of its arguments."""
 
 _NAME_CHARACTERS = 257
 """Enough for the name of an account or a domain, with its NUL."""
@@ -56,6 +61,7 @@ _NAME_CHARACTERS = 257
 
 @cache
 def _function(name: str) -> Any:
+    """Load a function from its DLL and declare its signature. Unlike with `_call`, the caller checks for failure."""
     [library] = [library for library, signatures in _SIGNATURES_BY_LIBRARY.items() if name in signatures]
     # Not `ctypes.windll`, whose declarations the whole process shares.
     function = getattr(_windows_ctypes.WinDLL(library, use_last_error=True), name)
@@ -64,7 +70,7 @@ def _function(name: str) -> Any:
 
 
 def _call(name: str, *arguments: object) -> Any:
-    """Call a function that returns zero if it fails."""
+    """Call a function that returns zero on failure, and raise `OSError` if it does."""
     if result := _function(name)(*arguments):
         return result
     raise _error(_windows_ctypes.get_last_error())
@@ -79,7 +85,7 @@ def _error(code: int, path: Path | None = None) -> OSError:
 
 @contextmanager
 def _allocated() -> Iterator[c_void_p]:
-    """A pointer for memory that a function allocates, and that its caller has to free."""
+    """Yield a pointer for Windows to fill with memory that it allocates, and free that memory afterward."""
     pointer = c_void_p()
     try:
         yield pointer
@@ -107,6 +113,8 @@ _INFINITE = _WAIT_FAILED = 0xFFFF_FFFF
 
 
 class _Overlapped(ctypes.Structure):
+    """An OVERLAPPED structure, used here only to pass the offset of a lock."""
+
     _fields_ = (("internal", c_size_t * 2), ("offset", c_uint64), ("event", _HANDLE))
 
 
@@ -118,6 +126,7 @@ def handle_of(descriptor: int) -> int:
 def lock_byte(file: int, offset: int, *, is_shared: bool = False) -> bool:
     """Lock a byte through a file's handle. Return False if another lock is in the way."""
     flags = _LOCKFILE_FAIL_IMMEDIATELY | (0 if is_shared else _LOCKFILE_EXCLUSIVE_LOCK)
+    # The numbers are a reserved zero, then the low and high halves of the length: one byte.
     if _function("LockFileEx")(file, flags, 0, 1, 0, byref(_Overlapped(offset=offset))):
         return True
     if (code := _windows_ctypes.get_last_error()) not in (_ERROR_LOCK_VIOLATION, _ERROR_IO_PENDING):
@@ -126,7 +135,7 @@ def lock_byte(file: int, offset: int, *, is_shared: bool = False) -> bool:
 
 
 def unlock_byte(file: int, offset: int) -> None:
-    """Undo one `lock_byte`."""
+    """Release a lock taken by `lock_byte`."""
     _call("UnlockFileEx", file, 0, 1, 0, byref(_Overlapped(offset=offset)))
 
 
@@ -139,7 +148,7 @@ def is_byte_locked(file: int, offset: int) -> bool:
 
 
 def hold_mutex(name: str) -> int:
-    """Wait until this thread owns the mutex of that name, and return its handle. An owner that ends gives it up."""
+    """Wait until this thread owns the named mutex, and return its handle. Windows releases it if the thread ends."""
     mutex: int = _call("CreateMutexW", None, False, name)
     if _function("WaitForSingleObject")(mutex, _INFINITE) == _WAIT_FAILED:
         raise _error(_windows_ctypes.get_last_error())
@@ -147,7 +156,7 @@ def hold_mutex(name: str) -> int:
 
 
 def release_mutex(mutex: int) -> None:
-    """Undo `hold_mutex`, in the same thread."""
+    """Release and close a mutex from `hold_mutex`. Call this in the thread that owns the mutex."""
     _call("ReleaseMutex", mutex)
     _call("CloseHandle", mutex)
 
@@ -158,7 +167,7 @@ EVERYONE = "S-1-1-0"
 TOKEN_USER, TOKEN_OWNER = 1, 4
 _TOKEN_QUERY = 8
 _TOKEN_POINTERS = 32
-"""Room for either structure, and the SID of up to 68 bytes that follows it."""
+"""The size of the buffer in `own_sid`, in pointers: enough for either structure and its SID of up to 68 bytes."""
 
 
 def user_name() -> str:
@@ -170,23 +179,26 @@ def user_name() -> str:
 
 @cache
 def own_sid(kind: int) -> str:
-    """Return the SID of this process's user, or of the owner that its new files get."""
+    """Return the SID of this process's user (for `TOKEN_USER`), or of the owner of its new files (`TOKEN_OWNER`)."""
     token, information = _HANDLE(), (c_size_t * _TOKEN_POINTERS)()
     _call("OpenProcessToken", _function("GetCurrentProcess")(), _TOKEN_QUERY, byref(token))
     try:
         _call("GetTokenInformation", token, kind, information, ctypes.sizeof(information), byref(_DWORD()))
     finally:
         _call("CloseHandle", token)
+    # Both structures begin with a pointer to the SID.
     return _text_of_sid(information[0])
 
 
 def account_name(sid: str) -> str:
-    """Return the name of a user or group; the SID where it has none."""
+    """Return the name of a user or group, or the SID itself if the name is unknown."""
     name, domain = ctypes.create_unicode_buffer(_NAME_CHARACTERS), ctypes.create_unicode_buffer(_NAME_CHARACTERS)
     name_size, domain_size = byref(_DWORD(len(name))), byref(_DWORD(len(domain)))
-    with _allocated() as binary:
-        _call("ConvertStringSidToSidW", sid, byref(binary))
-        is_known = _function("LookupAccountSidW")(None, binary, name, name_size, domain, domain_size, byref(c_int()))
+    with _allocated() as binary_sid:
+        _call("ConvertStringSidToSidW", sid, byref(binary_sid))
+        is_known = _function("LookupAccountSidW")(
+            None, binary_sid, name, name_size, domain, domain_size, byref(c_int())
+        )
     return name.value if is_known else sid
 
 
@@ -212,6 +224,8 @@ class _Acl(ctypes.Structure):
 
 
 class _AllowedAce(ctypes.Structure):
+    """An ACCESS_ALLOWED_ACE. The field `sid` marks only the beginning of the SID, whose length varies."""
+
     _fields_ = (("type", c_uint8), ("flags", c_uint8), ("size", c_uint16), ("mask", _DWORD), ("sid", _DWORD))
 
 
@@ -220,17 +234,24 @@ class _SecurityAttributes(ctypes.Structure):
 
 
 class Security(NamedTuple):
-    """The SID that owns a file, and the SID and access mask of each entry that allows something."""
+    """The owner and permissions of a file.
+
+    Attributes:
+        `owner`: the owner's SID.
+        `grants`: the SID and the mask of rights of each entry that allows access. Entries that deny are left out.
+    """
 
     owner: str
     grants: list[tuple[str, int]]
 
 
 def security_of(path: Path) -> Security:
-    """Return the owner and the permissions of a file or folder. Where there are none, as on FAT, it is everyone's."""
+    """Return the owner and permissions of a file or folder. Without any, as on FAT, it belongs to `EVERYONE`."""
     owner, acl = c_void_p(), c_void_p()
     wanted = _OWNER_SECURITY_INFORMATION | _DACL_SECURITY_INFORMATION
     with _allocated() as descriptor:
+        # The outputs are the owner, group, ACL, audit list and descriptor. The owner and the ACL point into the
+        # descriptor, so they must be read before it is freed.
         results = byref(owner), None, byref(acl), None, byref(descriptor)
         if code := _function("GetNamedSecurityInfoW")(str(path), _SE_FILE_OBJECT, wanted, *results):
             raise _error(code, path)
@@ -241,10 +262,11 @@ def security_of(path: Path) -> Security:
 
 
 def _grants_in(acl: int) -> Iterator[tuple[str, int]]:
+    """Yield the SID and the mask of rights of each entry that allows access, in the ACL at the address `acl`."""
     for index in range(_Acl.from_address(acl).count):
-        found = ctypes.POINTER(_AllowedAce)()
-        _call("GetAce", acl, index, byref(found))
-        entry = found.contents
+        entry_pointer = ctypes.POINTER(_AllowedAce)()
+        _call("GetAce", acl, index, byref(entry_pointer))
+        entry = entry_pointer.contents
         if entry.type in (_ACCESS_ALLOWED_ACE_TYPE, _ACCESS_ALLOWED_CALLBACK_ACE_TYPE):
             yield _text_of_sid(ctypes.addressof(entry) + _AllowedAce.sid.offset), entry.mask
 
@@ -257,7 +279,7 @@ def set_permissions(path: Path, sddl: str) -> None:
 
 
 def create_file(path: Path, sddl: str) -> None:
-    """Create an empty file that has a security descriptor from its first instant."""
+    """Create an empty file with the given permissions, so that it never has those inherited from its folder."""
     with _attributes_of(sddl) as attributes:
         file = _function("CreateFileW")(
             str(path), _GENERIC_WRITE, _FILE_SHARE_ALL, byref(attributes), _CREATE_NEW, _FILE_ATTRIBUTE_NORMAL, None
@@ -268,13 +290,14 @@ def create_file(path: Path, sddl: str) -> None:
 
 
 def create_folder(path: Path, sddl: str) -> None:
-    """Create a folder that has a security descriptor from its first instant."""
+    """Create a folder with the given permissions, so that it never has those inherited from its parent."""
     with _attributes_of(sddl) as attributes:
         _call("CreateDirectoryW", str(path), byref(attributes))
 
 
 @contextmanager
 def _attributes_of(sddl: str) -> Iterator[_SecurityAttributes]:
+    """Yield a SECURITY_ATTRIBUTES structure for a security descriptor in SDDL."""
     with _allocated() as descriptor:
         _call("ConvertStringSecurityDescriptorToSecurityDescriptorW", sddl, _SDDL_REVISION_1, byref(descriptor), None)
         yield _SecurityAttributes(ctypes.sizeof(_SecurityAttributes), descriptor, False)
@@ -296,7 +319,7 @@ _KEY_EVENT, _VK_MENU = 1, 0x12
 
 
 class _KeyRecord(ctypes.Structure):
-    """An INPUT_RECORD. No other kind of event is larger than a key's."""
+    """An INPUT_RECORD, laid out for a key event. The other kinds of event are no larger, so they fit too."""
 
     _fields_ = (
         ("type", c_uint16),
@@ -327,10 +350,10 @@ def read_key(console: int) -> bytes | None:
 
 
 def _has_event(console: int) -> bool:
-    # Not GetNumberOfConsoleInputEvents, for which Wine does not look at a Unix terminal.
-    found = _DWORD()
-    _call("PeekConsoleInputW", console, byref(_KeyRecord()), 1, byref(found))
-    return found.value > 0
+    # GetNumberOfConsoleInputEvents would be simpler, but under Wine it misses input from a Unix terminal.
+    event_count = _DWORD()
+    _call("PeekConsoleInputW", console, byref(_KeyRecord()), 1, byref(event_count))
+    return event_count.value > 0
 
 
 def discard_keys(console: int) -> None:

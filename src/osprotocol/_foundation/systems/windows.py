@@ -1,4 +1,8 @@
-"""`System` on Windows."""
+"""Implements `System` for Windows. `interface.py` documents each function and constant.
+
+`win32.py` has the raw API calls, and explains SIDs (the ids of accounts) and SDDL (the text form of permissions). Some
+choices here are for Wine, under which this code is tested.
+"""
 
 from __future__ import annotations
 
@@ -24,10 +28,10 @@ from osprotocol._foundation.systems.interface import Access, Supervised
 
 OPEN_FILES_TOOL = "Resource Monitor"
 NEEDS_REUSEADDR = False
-"""Here, that option would let a second server listen on the port of the first."""
+"""On Windows, that option would let a second server listen on the port of the first."""
 CAN_WAIT_FOR_LOCKS = False
-"""Wine never ends such a wait, so SQLite would report "database is locked" long after the lock was released. Windows
-itself polls as well, so that it runs what was tested."""
+"""Wine never ends such a wait, so SQLite would report "database is locked" long after the lock was released. SQLite
+polls on real Windows too, so that users run what was tested."""
 FILES_MAY_BE_BUSY = True
 """A virus scanner opens each new file, and permissions may be unreadable while another process sets them."""
 STOPPED_EXIT_CODES: tuple[int, ...] = (0xC000_013A,)
@@ -35,9 +39,10 @@ STOPPED_EXIT_CODES: tuple[int, ...] = (0xC000_013A,)
 
 _SYSTEM, _ADMINISTRATORS = "S-1-5-18", "S-1-5-32-544"
 _OWNER_ALIASES = ("S-1-3-0", "S-1-3-4")
-"""Creator Owner and Owner Rights."""
+"""The SIDs Creator Owner and Owner Rights, which stand for a file's owner."""
 _ALL_USERS = re.compile(r"S-1-(1-0|2-[01]|5-4|5-11|5-113|5-32-54[56]|5-21-[\d-]+-513)")
-"""Everyone, Local, Console Logon, Interactive, Authenticated Users, Local account, Users, Guests and Domain Users."""
+"""Matches the SIDs of groups that include practically every user: Everyone, Local, Console Logon, Interactive,
+Authenticated Users, Local account, Users, Guests and Domain Users."""
 _WRITE_RIGHTS = 0x2 | 0x4 | 0x40 | 0x1_0000 | 0x4_0000 | 0x8_0000 | 0x1000_0000 | 0x4000_0000
 """To write, append, delete a child, delete, change permissions and take ownership; GENERIC_ALL and GENERIC_WRITE."""
 _READ_RIGHTS = 0x1 | 0x8000_0000
@@ -46,10 +51,10 @@ _DEVICE = re.compile(r"(CON|CONIN\$|CONOUT\$|PRN|AUX|NUL|(COM|LPT)[1-9¹²³]) *
 
 _NEEDED_RESOLUTION_S = 1e-6
 _STOP_MUTEX = "_OSP_STOP_MUTEX"
-"""Set for a supervised process: the name of the mutex that its supervisor holds until it is to stop."""
+"""The environment variable that gives a supervised process the name of its stop mutex; see `start_supervised`."""
 _PLAIN_ARGUMENT = re.compile(r"[\w./\\][\w./\\:=+-]*", re.ASCII)
 _SINGLE_QUOTES = re.compile("['\u2018-\u201b]")
-"""PowerShell takes the typographic ones for quotes too."""
+"""The characters that PowerShell treats as single quotes, which include the typographic ones."""
 _KEYBOARD_POLL_S = 0.02
 _END_OF_INPUT = ("\x1a", "\x04")
 """Ctrl-Z as on Windows, and Ctrl-D as in our manual."""
@@ -75,6 +80,7 @@ def access_to(file: Path) -> Access:
     # A private folder does not protect an open file in it: by default, users may pass through any folder.
     others = _others_admitted_to(file)
     names = ", ".join(map(win32.account_name, others))
+    # These options of `icacls` drop the inherited permissions, and give this user full control.
     only_for_me = f"/inheritance:r /grant:r *{win32.own_sid(win32.TOKEN_USER)}:F"
     removals = "".join(f" /remove:g *{sid}" for sid in others)
     return Access(
@@ -87,18 +93,21 @@ def access_to(file: Path) -> Access:
 
 
 def _others_admitted_to(file: Path) -> list[str]:
+    """Return the SIDs that may read or write a file, apart from the owner's aliases and `_private_circle`."""
     grants = win32.security_of(file.resolve()).grants
     admitted = {sid for sid, rights in grants if rights & (_READ_RIGHTS | _WRITE_RIGHTS)}
     return sorted(admitted - {*_private_circle(), *_OWNER_ALIASES})
 
 
 def _private_circle() -> tuple[str, ...]:
-    """Return who can open private files, as in a user's profile."""
+    """Return the SIDs that may open a private file, as in a user's profile: the user, the system and administrators."""
     return win32.own_sid(win32.TOKEN_USER), _SYSTEM, _ADMINISTRATORS
 
 
 def _private_sddl(*, is_folder: bool = False) -> str:
-    """Return a security descriptor that inherits nothing. A folder passes it on to what is created in it."""
+    """Return the security descriptor of a private file or folder, in SDDL."""
+    # "O:" sets the owner, "D:P" blocks inherited permissions, and "(A;;FA;;;SID)" allows full access. "OICI" makes a
+    # folder pass an entry on to the files and folders created in it.
     inheritance = "OICI" if is_folder else ""
     grants = "".join(f"(A;{inheritance};FA;;;{sid})" for sid in _private_circle())
     return f"O:{win32.own_sid(win32.TOKEN_USER)}D:P{grants}"
@@ -113,11 +122,11 @@ def create_private_folder(folder: Path) -> None:
 
 
 def share_like(original: Path, copy: Path) -> None:
-    """It stays private: a database for development has one user."""
+    """Leave the copy private, because a database for development has only one user."""
 
 
 def protect_like(database: Path, companions: Sequence[Path]) -> None:
-    # They inherit from their folder, and all users can write to one like C:\projects.
+    # The companions inherit their folder's permissions, and all users can write to a folder like C:\projects.
     if _others_admitted_to(database):
         return
     for file in companions:
@@ -130,6 +139,7 @@ def protect_like(database: Path, companions: Sequence[Path]) -> None:
 
 def path_in_url(text: str) -> str:
     without_empty_host = re.sub("^/{3,}", "/", text)  # two slashes begin the name of a share
+    # "/C:/runs.db" becomes "C:/runs.db".
     return re.sub("^/+(?=[A-Za-z]:)", "", without_empty_host)
 
 
@@ -146,7 +156,7 @@ def has_record_lock(file: Path) -> bool:
 
 
 def sync_folder(folder: Path) -> None:
-    """Windows documents no call for that, and SQLite makes none."""
+    """Do nothing: Windows documents no call for this, and SQLite makes none either."""
 
 
 # ---------------------------------------------------------------------- this process
@@ -158,28 +168,30 @@ def finer_clock() -> Callable[[], int] | None:
 
 
 def descriptor_limit() -> int | None:
-    """Sockets and SQLite's files are handles, of which a process can have millions."""
+    """Return None, because sockets and SQLite's files are handles, of which a process can have millions."""
     return None
 
 
 def raise_descriptor_limit(wanted: int) -> None:
-    """There is none."""
+    """Do nothing, because there is no limit."""
 
 
 def start_supervised(command: Sequence[str], environment: Mapping[str, str]) -> Supervised:
-    # `terminate` would kill it. Ctrl-Break needs a console, and would end the subprocesses of its steps as well.
-    name = f"osprotocol-stop-{os.getpid()}"
-    with ExitStack() as holding:
-        holding.callback(win32.release_mutex, win32.hold_mutex(name))
-        process = subprocess.Popen(command, env={**environment, _STOP_MUTEX: name})
-        return Supervised(process, holding.pop_all().close)
+    # Windows cannot send SIGTERM: `terminate` kills the child outright, and Ctrl-Break needs a console and would also
+    # end the subprocesses of steps. Instead, the parent holds a mutex, and releases it to request a stop. A thread in
+    # the child (`heed_supervisor`) waits for the mutex and then raises SIGTERM.
+    mutex_name = f"osprotocol-stop-{os.getpid()}"
+    with ExitStack() as cleanup:
+        cleanup.callback(win32.release_mutex, win32.hold_mutex(mutex_name))
+        process = subprocess.Popen(command, env={**environment, _STOP_MUTEX: mutex_name})
+        return Supervised(process, cleanup.pop_all().close)
 
 
 def heed_supervisor() -> None:
-    name = os.environ.pop(_STOP_MUTEX)
+    mutex_name = os.environ.pop(_STOP_MUTEX)
 
     def wait_for_stop() -> None:
-        win32.hold_mutex(name)
+        win32.hold_mutex(mutex_name)
         signal.raise_signal(signal.SIGTERM)
 
     threading.Thread(target=wait_for_stop, name="osprotocol-supervisor", daemon=True).start()
@@ -188,6 +200,7 @@ def heed_supervisor() -> None:
 def silence_signal_wakeups() -> None:
     # The loop's socket rejects a byte when it is full, and under Wine also while another thread sends one.
     # Either way the loop wakes, and the signal's handler runs.
+    # The only way to read the current descriptor is to replace it.
     descriptor = signal.set_wakeup_fd(-1)
     signal.set_wakeup_fd(descriptor, warn_on_full_buffer=False)
 
@@ -202,7 +215,7 @@ def replace_process(command: Sequence[str], environment: Mapping[str, str]) -> N
 
 
 def quote(argument: str) -> str:
-    """The shell is PowerShell."""
+    """Quote an argument for PowerShell."""
     if _PLAIN_ARGUMENT.fullmatch(argument):
         return argument
     doubled = _SINGLE_QUOTES.sub(r"\g<0>\g<0>", argument)
@@ -210,8 +223,8 @@ def quote(argument: str) -> str:
 
 
 async def read_input(descriptor: int) -> bytes:
-    # Key by key. The console's own line input cannot be cancelled, so what was typed for a question that has been
-    # withdrawn would answer the next one.
+    # Read key by key, with our own line editing. The console's line input cannot be cancelled, so text typed for a
+    # question that has been withdrawn would answer the next question.
     console, line = win32.handle_of(descriptor), ""
     if not win32.is_console(console):
         return b""  # NUL, which claims to be a terminal
@@ -236,7 +249,7 @@ async def _typed_characters(console: int) -> AsyncGenerator[str]:
 
 
 def _edit(line: str, key: str) -> str:
-    """Show the effect of a key, and return the line after it."""
+    """Apply a key to the line being typed, echo its effect, and return the new line."""
     if key == "\b" and line:
         columns = 2 if unicodedata.east_asian_width(line[-1]) in ("W", "F") else 1
         _echo("\b \b" * columns)
