@@ -32,7 +32,7 @@
 
 When a step, run or child run failed, the `__cause__` of the error is a `RecordedTraceback`, also after a restart.
 `code` is stable; HTTP responses and ``--json`` contain it. `http_status` is the status of the HTTP response.
-The facts are attributes. The text is one line of at most 500 characters.
+The arguments of an error, such as `run_id`, are also its attributes. Its message is one line of at most 500 characters.
 """
 
 from osprotocol.errors.engine import CorruptDatabaseError as CorruptDatabaseError

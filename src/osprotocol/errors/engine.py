@@ -1,4 +1,8 @@
-"""Errors of the engine, its database, the machine and the server."""
+"""Errors of the engine, its database, the machine and the server.
+
+`errors/root.py` explains the class attributes, such as `code` and the message template `_text`, and how to add an
+error. The first line of each class's docstring is the title of its HTTP error response.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +10,12 @@ from osprotocol.errors.root import OSProtocolError
 
 
 class EngineError(OSProtocolError):
-    """The engine, its database or the server failed."""
+    """The engine, its database or the server failed.
+
+    Attributes:
+        where: what the error is about, usually the path or address of the database or server.
+        detail: what went wrong.
+    """
 
     code = "engine"
     http_status = 503
@@ -25,7 +34,11 @@ class EngineClosedError(EngineError):
 
 
 class WorkerNotFoundError(EngineError):
-    """No running worker has that id."""
+    """No running worker has that id.
+
+    Attributes:
+        where: the id of the worker.
+    """
 
     code = "worker-not-found"
     http_status = 404
@@ -33,7 +46,11 @@ class WorkerNotFoundError(EngineError):
 
 
 class ScheduleNotFoundError(EngineError):
-    """No schedule has that name."""
+    """No schedule has that name.
+
+    Attributes:
+        where: the name of the schedule.
+    """
 
     code = "schedule-not-found"
     http_status = 404
@@ -56,20 +73,30 @@ class UnreachableError(EngineError):
 
 
 class UnsupportedPlatformError(EngineError):
-    """A feature does not work on this operating system."""
+    """A feature does not work on this operating system.
+
+    Attributes:
+        where: the operating system, as in `sys.platform`.
+        detail: the feature. Empty means the embedded engine as a whole.
+    """
 
     code = "unsupported-platform"
 
     def __str__(self) -> str:
-        system, elsewhere = ("Windows", "in WSL") if self.where == "win32" else (self.where, "on Linux")
+        system, alternative = ("Windows", "in WSL") if self.where == "win32" else (self.where, "on Linux")
         return (
-            f"{self.detail or 'the embedded engine'} is not supported on {system}; run it {elsewhere}, and reach "
+            f"{self.detail or 'the embedded engine'} is not supported on {system}; run it {alternative}, and reach "
             "its 'osp serve' from here with the HTTP client: connect('http://HOST:PORT')"
         )
 
 
 class UnsupportedFilesystemError(EngineError):
-    """The database is on a file system where SQLite's locks are not reliable."""
+    """The database is on a file system where SQLite's locks are not reliable.
+
+    Attributes:
+        where: the path of the database.
+        detail: the type of the file system.
+    """
 
     code = "unsupported-filesystem"
     _text = "{where}: file locks are not reliable on {detail}; move the database to a local disk"
@@ -81,7 +108,7 @@ class UntrustedDatabaseError(EngineError):
     code = "untrusted-database"
 
     def __str__(self) -> str:
-        argument = f'"{self.where}"' if " " in self.where else self.where  # every shell takes these quotes
+        argument = f'"{self.where}"' if " " in self.where else self.where  # Double quotes work in every shell.
         return (
             f"{self.where}: {self.detail}, so other people could start runs that execute as you; to use it anyway, "
             f"name it with --db {argument}, OSP_URL or connect({self.where!r})"
@@ -119,15 +146,21 @@ class CorruptDatabaseError(StoreError):
 
 
 class SchemaTooNewError(EngineError):
-    """A newer version of osprotocol wrote the database."""
+    """A newer version of osprotocol wrote the database.
+
+    Attributes:
+        found: the schema version of the database.
+        known: the highest schema version that the installed osprotocol supports.
+    """
 
     code = "schema-too-new"
 
     def __init__(self, where: str, found: int, known: int) -> None:
         EngineError.__init__(self, where, f"{found} > {known}")
+        # `args` must match this constructor, because pickling and the HTTP client rebuild the error from it.
         self.args = (where, found, known)
         self.found, self.known = found, known
 
     def __str__(self) -> str:
-        known = f"this osprotocol supports versions up to {self.known}"
-        return f"{self.where}: the database has schema version {self.found}, but {known}; upgrade osprotocol"
+        supported = f"this osprotocol supports versions up to {self.known}"
+        return f"{self.where}: the database has schema version {self.found}, but {supported}; upgrade osprotocol"

@@ -1,4 +1,12 @@
-"""Errors about one run, or about one request of it."""
+"""Errors about one run, or about one of its requests.
+
+`errors/root.py` explains the class attributes (`code`, `_text`, `_addition`, `rest`), and how to add an error. The
+first line of each class's docstring is the title of its HTTP error response.
+
+Take care when you reword an error that workflow code can catch, such as `StepFailedError`. The code may pass the
+message to a step, and a replay must then see the same text. `_wording` has the parts of messages that other code
+parses, and `_prices` the warnings about suggested remedies.
+"""
 
 from __future__ import annotations
 
@@ -16,6 +24,7 @@ class RunError(OSProtocolError):
     http_status = 409
 
     def __init__(self, run_id: str, *facts: Any) -> None:
+        # `facts` are the other arguments of a subclass. They belong in `args`, from which the error is rebuilt.
         super().__init__(run_id, *facts)
         self.run_id = run_id
 
@@ -61,7 +70,13 @@ class AmbiguousRunIdError(RunError):
 
 
 class InvalidTransitionError(RunError):
-    """The status of the run does not allow the command."""
+    """The status of the run does not allow the command.
+
+    Attributes:
+        command: what was attempted, as a verb such as ``delete``.
+        status: the status or condition of the run that prevents the command.
+        advice: an explanation that follows "because" in the message, in place of the status. May be empty.
+    """
 
     code = "invalid-transition"
 
@@ -125,7 +140,7 @@ class RunFailedError(RunError):
 
     def __str__(self) -> str:
         tries = f" after {self.attempts} attempts" if self.attempts > 1 else ""
-        message = _wording.without_run_suffix(self.message, self.run_id)  # steps name it as well
+        message = _wording.without_run_suffix(self.message, self.run_id)  # A step's error names the run too.
         return f"run {self.run_id} failed{tries}: {self.error_type}: {message}"
 
 
@@ -135,6 +150,7 @@ class RunTimedOutError(RunFailedError):
     code = "run-timed-out"
 
     def __init__(self, run_id: str, timeout_ms: int, attempts: int = 1) -> None:
+        # Skip the constructor of `RunFailedError`, so that `args` matches this constructor.
         RunError.__init__(self, run_id, timeout_ms, attempts)
         self.timeout_ms, self.attempts = timeout_ms, attempts
         self.error_type, self.message = "RunTimedOutError", f"ran longer than {timeout_ms} ms"
@@ -158,7 +174,15 @@ class RunCancelledError(RunError):
 
 
 class StepFailedError(RunError):
-    """A step failed on every attempt. A replay raises the same error."""
+    """A step failed on every attempt. A replay raises the same error.
+
+    Attributes:
+        step: the name of the step.
+        error_type: the class name of the last exception that the step raised.
+        message: the text of that exception.
+        attempts: how many times the step was tried.
+        key: the position of the step in the run, such as ``3.2.1``.
+    """
 
     code = "step-failed"
     rest = "the rest: osp logs {run_id}"
@@ -177,14 +201,17 @@ class StepTimedOutError(RunError, TimeoutError):
 
     code = "step-timed-out"
     _is_idle = False
+    """Whether the limit that was exceeded is `idle_timeout`, and not `timeout`."""
 
     def __init__(self, run_id: str, step: str, timeout_ms: int) -> None:
         super().__init__(run_id, step, timeout_ms)
-        self.args = (run_id, step, timeout_ms)  # Python's own TimeoutError takes a third one for a file name
+        # `TimeoutError` is an `OSError`, which takes a third argument for a file name.
+        self.args = (run_id, step, timeout_ms)
         self.step, self.timeout_ms = step, timeout_ms
 
     @classmethod
     def _idle(cls, run_id: str, step: str, timeout_ms: int) -> StepTimedOutError:
+        """Return the error for a step that has exceeded its `idle_timeout`."""
         error = cls(run_id, step, timeout_ms)
         error._is_idle = True
         return error
@@ -206,11 +233,23 @@ class StepCrashedError(RunError):
 
 
 class ChildFailedError(RunError):
-    """A child run did not complete; `run_id` is the child's."""
+    """A child run did not complete; `run_id` is the child's.
+
+    Attributes:
+        workflow: the name of the child's workflow.
+        status: how the child ended: ``failed`` or ``cancelled``.
+        error_type: the class name of the child's exception; empty if there was none.
+        message: the text of that exception.
+        key: the position in the parent run at which the child was called.
+    """
 
     code = "child-failed"
     _cancel_reason: str | None = None
-    """None also if a release up to 0.4.0 recorded the cancel, so that a replay sees the texts that it saw."""
+    """Why the child was cancelled, for the list of failed items of `ctx.map`; None without a reason.
+
+    Old releases only: it is also None if a release up to 0.4.0 recorded the cancel, so that a replay sees the same
+    texts as the first pass.
+    """
     rest = "the rest: osp logs {run_id}"
 
     def __init__(
@@ -222,9 +261,9 @@ class ChildFailedError(RunError):
         )  # fmt: skip
 
     def __str__(self) -> str:
-        why = f": {self.error_type}: {self.message}" if self.error_type else ""
+        cause = f": {self.error_type}: {self.message}" if self.error_type else ""
         ended = "was cancelled" if self.status == "cancelled" else self.status
-        return _wording.child_failure(self.run_id, self.workflow, f"{ended}{why}")
+        return _wording.child_failure(self.run_id, self.workflow, f"{ended}{cause}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -251,10 +290,10 @@ class PartialFailureError(RunError):
         self.results: list[Any] = []
 
     def __str__(self) -> str:
-        named = [f"[{one.index}] {one.item}: {one.error}" for one in self.failures[:3]]
+        listed = [f"[{failure.index}] {failure.item}: {failure.error}" for failure in self.failures[:3]]
         more = [f"and {len(self.failures) - 3} more"] if len(self.failures) > 3 else []
-        run = _wording.RUN_SUFFIX.format(run_id=self.run_id)
-        return f"{len(self.failures)} of {self.total} items failed{run}: {'; '.join((*named, *more))}"
+        run_suffix = _wording.RUN_SUFFIX.format(run_id=self.run_id)
+        return f"{len(self.failures)} of {self.total} items failed{run_suffix}: {'; '.join((*listed, *more))}"
 
 
 class InputExpiredError(RunError):
@@ -284,13 +323,18 @@ class CallError(RunError):
         self.name, self.outcome, self.reason, self.was_read = name, outcome, reason, was_read
 
     def __str__(self) -> str:
-        what = {"rejected": "was rejected", "invalid": "has an invalid value"}.get(self.outcome, "got no reply")
-        read = "the run has read it" if self.was_read else "the run has not read it, and will not"
-        return f"call {self.name!r} to run {self.run_id} {what} ({read}): {self.reason}"
+        outcome_text = {"rejected": "was rejected", "invalid": "has an invalid value"}.get(self.outcome, "got no reply")
+        read_text = "the run has read it" if self.was_read else "the run has not read it, and will not"
+        return f"call {self.name!r} to run {self.run_id} {outcome_text} ({read_text}): {self.reason}"
 
 
 class BudgetExceededError(RunError):
-    """A step was not started, because the budget of `run_id` is spent and a person did not raise it."""
+    """A step was not started, because the budget of `run_id` is spent and a person did not raise it.
+
+    Attributes:
+        step: the name of the step.
+        spent: the spending and the budget in words, such as ``$5.02 of $5.00``.
+    """
 
     code = "budget-exceeded"
     _text = "step {step!r} was not started, because run {run_id} has spent its budget: {spent}"
@@ -338,7 +382,14 @@ class RequestError(RunError):
 
 
 class RequestNotFoundError(RequestError):
-    """The request does not exist, or the run has no open request of that kind."""
+    """The request does not exist, or the run has no open request of that kind.
+
+    Attributes:
+        run_id: empty if the run is not known.
+        request_id: empty if the caller asked for any open request of `kind`.
+        kind: the kind that the caller asked for, such as ``approval``; ``request`` for any kind.
+        other_kind: the actual kind, if the request exists but is not of `kind`; otherwise empty.
+    """
 
     code = "request-not-found"
     http_status = 404
@@ -351,8 +402,8 @@ class RequestNotFoundError(RequestError):
         if not self.run_id:
             return f"request {self.request_id!r} does not exist; 'osp inbox' lists the open requests"
         if self.other_kind:
-            way = {"approval": "approve or reject", "message": "send"}.get(self.other_kind, "respond")
-            return f"request {self.request_id} is of kind {self.other_kind}, not {self.kind}; answer it with {way}"
+            verb = {"approval": "approve or reject", "message": "send"}.get(self.other_kind, "respond")
+            return f"request {self.request_id} is of kind {self.other_kind}, not {self.kind}; answer it with {verb}"
         if self.request_id:
             return (
                 f"run {self.run_id} has no {self.kind} {self.request_id!r}; 'osp show {self.run_id}' lists its requests"
@@ -382,8 +433,8 @@ class AmbiguousRequestError(RequestError):
         self.kind, self.open_ids = kind, open_ids
 
     def __str__(self) -> str:
-        named = f"{len(self.open_ids)} open requests of kind {self.kind}: {', '.join(self.open_ids)}"
-        return f"run {self.run_id} has {named}; choose one with request_id"
+        candidates = f"{len(self.open_ids)} open requests of kind {self.kind}: {', '.join(self.open_ids)}"
+        return f"run {self.run_id} has {candidates}; choose one with request_id"
 
 
 class RequestClosedError(RequestError):
@@ -401,7 +452,12 @@ class RequestClosedError(RequestError):
 
 
 class StaleRequestError(RequestError):
-    """The request changed after the person saw it."""
+    """The request changed after the person saw it.
+
+    Attributes:
+        seen: the version that the answer was for, as ``REVISION:DIGEST``. See `Request.seen`.
+        current: the current version, in the same form.
+    """
 
     code = "stale-request"
     _text = (
@@ -415,7 +471,13 @@ class StaleRequestError(RequestError):
 
 
 class NotAnApproverError(RequestError):
-    """The person is not an approver of this request, or is excluded from it."""
+    """The person is not an approver of this request, or is excluded from it.
+
+    Attributes:
+        by: the name of the person.
+        approvers: the people and groups who may answer.
+        why: the reason, as the rest of a sentence that begins with the name. If empty, the message lists the approvers.
+    """
 
     code = "not-an-approver"
     http_status = 403
@@ -453,7 +515,11 @@ class VoteConflictError(RequestError):
 
 
 class InvalidAnswerError(RequestError):
-    """The answer does not fit the request's schema. The request stays open."""
+    """The answer does not fit the request's schema. The request stays open.
+
+    Attributes:
+        problems: (path, message) pairs, as in `InvalidValueError`.
+    """
 
     code = "invalid-answer"
     http_status = 422

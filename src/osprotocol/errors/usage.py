@@ -1,4 +1,8 @@
-"""Errors in the code that uses osprotocol."""
+"""Errors in the code or the HTTP request that uses osprotocol.
+
+`errors/root.py` explains the class attributes (`code`, `_text`, `_addition`), and how to add an error. The first line
+of each class's docstring is the title of its HTTP error response.
+"""
 
 from __future__ import annotations
 
@@ -6,6 +10,7 @@ from osprotocol.errors import _prices, _wording
 from osprotocol.errors.root import OSProtocolError
 
 _UNITS = ("_BYTES", "_CHARACTERS")
+"""The endings of limit names that `LimitExceededError` shows as a unit. Other limits are plain counts."""
 
 
 class UsageError(OSProtocolError):
@@ -41,7 +46,11 @@ class DuplicateWorkflowError(UsageError):
 
 
 class UnknownWorkflowError(UsageError):
-    """The process or server has no workflow of that name."""
+    """The process or server has no workflow of that name.
+
+    Attributes:
+        known: the names of the workflows that it does have.
+    """
 
     code = "unknown-workflow"
     http_status = 404
@@ -51,8 +60,8 @@ class UnknownWorkflowError(UsageError):
         self.name, self.known = name, known
 
     def __str__(self) -> str:
-        known = ", ".join(self.known) or "none"
-        return f"unknown workflow {self.name!r} (known: {known}); import it, or start the server with it"
+        known_names = ", ".join(self.known) or "none"
+        return f"unknown workflow {self.name!r} (known: {known_names}); import it, or start the server with it"
 
 
 class NoClientError(UsageError):
@@ -69,18 +78,25 @@ class NoClientError(UsageError):
         self.reason = reason
 
     def _advising(self, advice: str) -> NoClientError:
-        """Return this error with other advice, where a connection would not help."""
+        """Replace the advice to connect, for cases where a connection would not help, and return this error."""
         self._verbatim = f"{self.reason}; {advice}"
         return self
 
 
 class BlockingCallError(NoClientError):
-    """A call that blocks its thread was made in workflow code, or on an event loop that it needs."""
+    """A call that blocks its thread was made in workflow code, or on an event loop that it needs.
+
+    Attributes:
+        reason: where and why the call is not possible, as the words that follow "cannot be called".
+        advice: what to do instead.
+        what: what was called.
+    """
 
     code = "blocking-call"
     _text = "{what} cannot be called {reason}; {advice}"
 
     def __init__(self, reason: str, advice: str, what: str = "the blocking client") -> None:
+        # Skip the constructor of `NoClientError`, so that `args` matches this constructor.
         UsageError.__init__(self, reason, advice, what)
         self.reason, self.advice, self.what = reason, advice, what
 
@@ -93,7 +109,13 @@ class WrongLoopError(UsageError):
 
 
 class WrongTaskError(UsageError):
-    """A context operation was called inside a step, or in a task that the context did not create."""
+    """A context operation was called inside a step, or in a task that the context did not create.
+
+    Attributes:
+        operation: what was called, such as ``ctx.step``.
+        where: the location of the call in your code; empty if unknown.
+        step: the step in which the call was made; None if it was made in another asyncio task.
+    """
 
     code = "wrong-task"
 
@@ -144,10 +166,16 @@ class DirectCallError(UsageError):
 
 
 class ForeignAwaitError(UsageError):
-    """A strict workflow awaited something other than a context operation."""
+    """A strict workflow awaited something other than a context operation.
+
+    Attributes:
+        where: the location of the ``await`` in your code.
+        what: a description of what was awaited.
+    """
 
     code = "foreign-await"
     _START = "the start of a run"
+    """The `what` that `_introspection/foreign_awaits.py` reports for the start of a run, which needs its own advice."""
 
     def __init__(self, workflow: str, where: str, what: str) -> None:
         super().__init__(workflow, where, what)
@@ -350,7 +378,13 @@ class DuplicateRequestError(UsageError):
 
 
 class MissingExtraError(UsageError, ImportError):
-    """The call needs an optional part of osprotocol that is not installed."""
+    """The call needs an optional part of osprotocol that is not installed.
+
+    Attributes:
+        what: the feature that was used.
+        extra: the name of the extra to install, as in ``osprotocol[EXTRA]``.
+        module: the module that could not be imported.
+    """
 
     code = "missing-extra"
     http_status = 501
