@@ -120,7 +120,7 @@ def iso(moment: datetime) -> str:
 
 
 def utc(moment: datetime) -> str:
-    """An instant in words, in UTC, for readers without script."""
+    """Format an instant in UTC. In browsers with JavaScript, ``static/times.js`` replaces it with local time."""
     return f"{moment:%Y-%m-%d %H:%M:%S} UTC"
 
 
@@ -155,7 +155,7 @@ environment.globals.update(
     static_url=static_url,
     csrf_token=csrf_token,
     count=format.count,
-    changed_in=lambda request, most=3: summary(changes_of(request), most),
+    changed_in=lambda request, limit=3: summary(changes_of(request), limit),
     error_text=error_text,
     error_line=error_line,
     pauses_in=pauses_in,

@@ -170,7 +170,7 @@ def _beginning(name: str, text_by_name: dict[str, str], now: datetime) -> dateti
 
 
 def _searched(text: str) -> str | None:
-    """Return the text to search for. The dots of a short id are not part of the id."""
+    """Return the text to search for, without the leading dots of a pasted short id; None if it is empty."""
     return id_ending(typed_id(text)) or text or None
 
 

@@ -49,7 +49,7 @@ def static_url(name: str) -> str:
 
 @router.get("/static/{mark}/{name}", dependencies=[allow(Permission.PUBLIC)])
 async def static_file(mark: str, name: str, asked: Request) -> Response:
-    """One of the files that pages load."""
+    """Serve a static file, or a 304 if the browser has it. `mark` is the hash; an outdated hash gets a 404."""
     response = MANIFEST.get(f"{mark}/{name}")
     if response is None:
         return Response("no such file\n", 404, media_type="text/plain")

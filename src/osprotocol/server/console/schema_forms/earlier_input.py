@@ -1,4 +1,8 @@
-"""Reads an earlier run's input, to prefill the start form of a new run."""
+"""Reads an earlier run's input and labels, to prefill the start form of a new run.
+
+The input is read as the current user sees it, so its secrets are redacted. Each redacted part becomes `HIDDEN`, which
+leaves its field empty. Otherwise the new run would get the mask as its input.
+"""
 
 from __future__ import annotations
 
@@ -53,6 +57,7 @@ async def earlier_run(state: ScopedState, workflow: WorkflowInfo, run_id: str) -
     if workflow.input_schema is None:
         return EarlierRun(run, labels=labels)
     schema = workflow.input_schema
+    # The input is in the first event of the run's current chapter. Read one event, after the event before it.
     events = await state.engine.read_events(run.id, run.chapter_event - 1, 1)
     if not events or not isinstance(events[0].data, dict) or events[0].large is not None:
         return EarlierRun(run, is_large=True, labels=labels)
@@ -60,7 +65,7 @@ async def earlier_run(state: ScopedState, workflow: WorkflowInfo, run_id: str) -
 
 
 def _hide_redacted(value: Any) -> Any:
-    """Return the value with each redacted part replaced by `HIDDEN`."""
+    """Return the value with each redacted part replaced by `HIDDEN`. A redacted key hides its whole object."""
     if isinstance(value, dict):
         return (
             HIDDEN if any(MASK in key for key in value) else {key: _hide_redacted(part) for key, part in value.items()}

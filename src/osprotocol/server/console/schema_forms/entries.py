@@ -1,7 +1,10 @@
-"""The raw entries of a form. They stay text until parsed, so that a rejected answer is shown again as it was typed.
+"""The *entries* of a form, which are the raw text of its HTML inputs, and the names of those inputs.
 
-Input names are JSON pointers below ``v``. Names with ``#`` are controls: ``#on`` marks an optional group as filled in,
-``#row`` lists the rows of a list, and ``#zone`` holds a time zone.
+Entries stay text until ``parsing.py`` reads them, so that a rejected form is shown again exactly as it was typed.
+
+An input's name is a JSON pointer below ``v``: ``v/items/0/price`` holds the price of the first item. A suffix with
+``#`` marks an extra input of the same field. ``#on`` says that an optional group is filled in, ``#row`` lists the ids
+of a list's rows, and ``#zone`` holds a time zone.
 """
 
 from __future__ import annotations
@@ -22,13 +25,14 @@ Entries = dict[str, list[str]]
 
 ROOT = "v"
 _ESCAPES = str.maketrans({"~": "~0", "/": "~1", "#": "~2", "\r": "~3", "\n": "~4", "\0": "~5"})
-"""Also escapes line breaks and NUL, which browsers alter in names too."""
+"""The escapes for a key in an input name: those of JSON pointers, ``#``, and characters that browsers alter."""
 
 
 async def entries_in(request: Request) -> Entries:
     """Return the entries of a submitted form."""
     entries: Entries = {}
     for name, text in (await request.form(max_fields=FORM_FIELDS)).multi_items():
+        # Anything else is an uploaded file.
         if isinstance(text, str):
             entries.setdefault(name, []).append(text)
     return entries
@@ -40,7 +44,10 @@ def first_of(entries: Entries, name: str) -> str:
 
 
 def rows_of(entries: Entries, name: str) -> list[str]:
-    """Return the ids of a list's rows, which are the last segments of their input names."""
+    """Return the ids of a list's rows, which are the last segments of their input names.
+
+    The ids come from the browser, so malformed, repeated and surplus ids are dropped.
+    """
     rows = [row for row in entries.get(f"{name}#row", ()) if row.isascii() and row.isdigit() and len(row) < 6]
     return list(dict.fromkeys(rows))[:MAX_ROWS]
 
@@ -51,7 +58,14 @@ def child(name: str, key: str | int) -> str:
 
 
 def inputs_for(shape: Shape, value: Any, name: str, mark: Mark) -> Entries:
-    """Return the entries that display a value in one field, excluding its nested fields."""
+    """Return the entries that display a value in one field, excluding its nested fields.
+
+    Args:
+        shape: the field's shape, already adapted to the value by `fitted` in ``prefill.py``.
+        value: the value to display; `ABSENT` if there is none.
+        name: the name of the field's input.
+        mark: the reader's decimal mark; None to use a point.
+    """
     match shape:
         case Shape(kind="group"):
             return {f"{name}#on": ["on"] if shape.can_be_empty and isinstance(value, dict) else []}
@@ -59,17 +73,20 @@ def inputs_for(shape: Shape, value: Any, name: str, mark: Mark) -> Entries:
             count = len(value) if isinstance(value, list) else 0 if shape.can_be_empty else shape.min_items
             return {f"{name}#row": [str(row) for row in range(count)]}
         case Shape(kind="moment", has_picker=True):
-            found = MOMENT.fullmatch(value) if isinstance(value, str) else None
-            local, zone = (f"{found[1]}T{found[2]}", found[4] or "") if found else ("", "Z")
+            parsed = MOMENT.fullmatch(value) if isinstance(value, str) else None
+            # Groups 1, 2 and 4 are the date, time and offset. The picker does not show the fraction of a second.
+            local, zone = (f"{parsed[1]}T{parsed[2]}", parsed[4] or "") if parsed else ("", "Z")
             return {name: [local], f"{name}#zone": ["UTC" if zone == "Z" else zone]}
-        case Shape(options=((only, _),), required=True) if value is ABSENT:
-            return {name: [only]}
+        # A required choice with a single option starts with that option selected.
+        case Shape(options=((only_option, _),), required=True) if value is ABSENT:
+            return {name: [only_option]}
+        # Passwords and values that cannot be edited are never put into an input.
         case _ if value is ABSENT or shape.kind in ("password", "kept") or has_hidden(value):
             return {name: []}
         case Shape(kind="json") if value is not None or not shape.nullable:
             return {name: [json.dumps(value, indent=2, ensure_ascii=False)]}
         case Shape(kind="checkboxes"):
-            return {name: [encode(one) for one in value or ()]}
+            return {name: [encode(chosen) for chosen in value or ()]}
         case Shape(kind="radios" | "select" | "fixed"):
             return {name: [text for text, _ in shape.options if text == encode(value)]}
         case _ if value is None or (value is False and shape.kind == "checkbox"):

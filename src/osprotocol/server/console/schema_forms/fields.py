@@ -1,4 +1,12 @@
-"""Builds the fields of an HTML form from a JSON Schema, an initial value and the submitted entries."""
+"""Builds the fields of an HTML form from a JSON Schema, an initial value and the submitted entries.
+
+A `Form` is a tree of `Field` objects, one for each `Shape` (see ``shapes.py``) and for each row of a list. *Entries*
+are the raw text of HTML inputs, by input name; ``entries.py`` explains the names, such as ``v/tags#row``. Each field
+has both its initial and its current entries, so that ``parsing.py`` can detect which fields the user changed.
+
+A route builds the form twice with the same initial value: without entries to render it with ``_form.html``, and with
+the submitted entries to parse it or show it again.
+"""
 
 from __future__ import annotations
 
@@ -24,13 +32,13 @@ class Field:
     """One field of a form, ready to render.
 
     Attributes:
-        shape: the kind of value that it accepts.
-        name: the name of its input.
-        path: the path of its value, as in validation errors.
+        shape: the field's control and constraints, adapted to its initial value.
+        name: the name of its HTML input, such as ``v/items/0``.
+        path: the path of its value as validation errors write it, such as ``$.items[0]``.
         id: the id of its element, which the error summary links to.
         label: the visible label, numbered inside a list.
         full_label: the label, prefixed with the labels of the enclosing fields.
-        initial_value: the value that it starts with; `ABSENT` if there is none.
+        initial_value: the value that it starts with; `ABSENT` if there is none, and `HIDDEN` for an unknown secret.
         is_default: whether that value is the field's own default, rather than part of the enclosing value.
         initial_inputs: the entries that its inputs started with.
         inputs: the current entries of its inputs.
@@ -58,7 +66,7 @@ class Field:
 
     @property
     def typed(self) -> list[str]:
-        """All values of its input."""
+        """The current values of the field's input. Only a set of checkboxes has several."""
         return self.inputs.get(self.name, [])
 
     @property
@@ -68,24 +76,24 @@ class Field:
 
     @property
     def is_on(self) -> bool:
-        """Whether a group is filled in."""
+        """Whether a group is part of the value. An optional group is so only if the user has switched it on."""
         return not self.shape.can_be_empty or bool(first_of(self.inputs, f"{self.name}#on"))
 
     @property
     def file(self) -> str:
-        """The name, type and size of the file that it holds; empty if there is none."""
+        """The name, type and size of the file that the field holds; empty if there is none."""
         return describe_document(self.initial_value) or ""
 
     @property
     def keeps_secret(self) -> bool:
-        """Whether it is a password that keeps its value when left empty."""
+        """Whether the field is a password that keeps its initial value when left empty."""
         return self.kind == "password" and (
             isinstance(self.initial_value, str) or (self.initial_value is HIDDEN and self.is_default)
         )
 
     @property
     def value(self) -> str:
-        """The first value of its input."""
+        """The current text of the field's input; "" if there is none."""
         return next(iter(self.typed), "")
 
     @property
@@ -98,7 +106,7 @@ class Field:
 
     @property
     def is_empty(self) -> bool:
-        """Whether nothing was entered."""
+        """Whether nothing was entered. Whitespace counts only in text fields, and an unchecked checkbox means False."""
         match self.shape.kind:
             case "group":
                 return not self.is_on
@@ -127,8 +135,8 @@ class Form:
         entries: the submitted entries; None before the form is submitted.
         problems: the validation errors, as (path, message).
         known: the initial value; without one, the schema's defaults apply.
-        mark: the reader's decimal mark.
-        zones: the time zone name of each time in `known`, so that a changed date gets the right offset.
+        mark: the reader's decimal mark, "." or ","; None if it is unknown.
+        zones: the time zone's name by the text of each time in `known`, so that a changed date gets the right offset.
         prefix: the prefix of element ids, for pages with several forms.
         label: the label of the root field, if the schema has no title.
 
@@ -153,23 +161,36 @@ class Form:
         self._entries = entries
         self._prefix, self._zones = prefix, zones or {}
         self._fields: list[Field] = []
+        """All fields of the tree, with each parent before its children."""
         shape = schema if isinstance(schema, Shape) else shape_of(schema, label)
         self.root = self._add(within_limit(shape, known), known, ROOT, "$")
         self.problems = [self._shown_problem(path, message) for path, message in problems]
         for invalid, message in self.problems:
             invalid.problem = f"{invalid.problem}; {message}" if invalid.problem else message
 
-    def _add(self, shape: Shape, initial: Any, name: str, path: str, label_prefix: str = "", number: str = "") -> Field:
-        """Build the field of a shape, with its nested fields. `number` distinguishes the rows of a list."""
+    def _add(
+        self, shape: Shape, initial: Any, name: str, path: str, label_prefix: str = "", row_number: str = ""
+    ) -> Field:
+        """Build the field of a shape with its nested fields, and append them all to `_fields`.
+
+        Args:
+            shape: the field's shape, before it is adapted to the value.
+            initial: the field's initial value; `ABSENT` to use the shape's default.
+            name: the name of the field's input.
+            path: the path of the field's value in validation errors.
+            label_prefix: the labels of the enclosing fields, for `Field.full_label`.
+            row_number: the suffix of the label of a list's row, such as " 2"; otherwise "".
+        """
         is_default = initial is ABSENT
         initial = shape.default if is_default else initial
         initial = HIDDEN if shape.kind == "password" and initial == _SECRET_MASK else initial
-        shape, label = fitted(shape, initial), f"{shape.label}{number}"
+        shape, label = fitted(shape, initial), f"{shape.label}{row_number}"
         initial_inputs = inputs_for(shape, initial, name, self.mark)
+        # Show a named time zone, such as Europe/Berlin, instead of the bare offset in the value.
         if f"{name}#zone" in initial_inputs and isinstance(initial, str) and "/" in self._zones.get(initial, ""):
             initial_inputs[f"{name}#zone"] = [self._zones[initial]]
         submitted = initial_inputs if self._entries is None else self._entries
-        added = Field(
+        new_field = Field(
             shape=shape,
             name=name,
             path=path,
@@ -180,26 +201,31 @@ class Form:
             is_default=is_default,
             initial_inputs=initial_inputs,
             inputs={
+                # For most kinds, an input that was not submitted counts as untouched.
                 key: submitted.get(key, [] if shape.kind in _OMITTED_WHEN_EMPTY else texts)
                 for key, texts in initial_inputs.items()
             },
         )
-        self._fields.append(added)
-        child_prefix, parts = (
-            "" if name == ROOT else f"{added.full_label}, ",
+        self._fields.append(new_field)
+        child_prefix, initial_object = (
+            "" if name == ROOT else f"{new_field.full_label}, ",
             initial if isinstance(initial, dict) else {},
         )
-        for key, inner in shape.fields.items():
-            part = parts.get(shape.key_in(parts, key), ABSENT)
-            added.fields.append(self._add(inner, part, child(name, key), f"{path}.{key}", child_prefix))
+        for key, child_shape in shape.fields.items():
+            child_value = initial_object.get(shape.key_in(initial_object, key), ABSENT)
+            new_field.fields.append(
+                self._add(child_shape, child_value, child(name, key), f"{path}.{key}", child_prefix)
+            )
         if shape.item is not None:
             items = dict(enumerate(initial)) if isinstance(initial, list) else {}
-            for index, row in enumerate(rows_of(added.inputs, name)):
-                item, row_path = items.get(int(row), ABSENT), f"{path}[{index}]"
-                added.fields.append(
-                    self._add(shape.item, item, child(name, row), row_path, label_prefix, f" {index + 1}")
+            # A row's id is its index in the initial list, and stays the same when other rows are removed. `index` is
+            # the row's current position, which labels and validation errors use.
+            for index, row_id in enumerate(rows_of(new_field.inputs, name)):
+                item, row_path = items.get(int(row_id), ABSENT), f"{path}[{index}]"
+                new_field.fields.append(
+                    self._add(shape.item, item, child(name, row_id), row_path, label_prefix, f" {index + 1}")
                 )
-        return added
+        return new_field
 
     @property
     def entries(self) -> Entries:
@@ -207,10 +233,10 @@ class Form:
         return {name: texts for field in self._fields for name, texts in field.inputs.items()}
 
     def edited(self, edit: str) -> Entries | None:
-        """Return the entries with one row added or removed; None if the edit is invalid.
+        """Return the entries with one row added or removed; None if `edit` is not a valid edit of a list.
 
         Args:
-            edit: ``add:NAME`` with the name of a list, or ``remove:NAME`` with the name of a row.
+            edit: the pressed button's value: ``add:NAME`` with the name of a list, or ``remove:NAME`` with that of a row.
         """
         action, _, name = edit.partition(":")
         row = ""
@@ -221,24 +247,30 @@ class Form:
             return None
         rows = rows_of(list_field.inputs, name)
         if action == "remove" and row in rows:
-            return {**self.entries, f"{name}#row": [one for one in rows if one != row]}
+            return {**self.entries, f"{name}#row": [row_id for row_id in rows if row_id != row]}
         if action != "add" or len(rows) >= MAX_ROWS:
             return None
         # Never reuse a removed row's number: the new row would inherit its value.
         row = str(max(map(int, (*rows, *rows_of(list_field.initial_inputs, name))), default=-1) + 1)
-        added = Form(list_field.shape.item, mark=self.mark).entries
-        renamed = {child(name, row) + key.removeprefix(ROOT): texts for key, texts in added.items()}
-        return {**self.entries, **renamed, f"{name}#row": [*rows, row]}
+        # Build the new row as a form of its own to get its defaults, then move its input names below the list's.
+        new_row_entries = Form(list_field.shape.item, mark=self.mark).entries
+        renamed_entries = {child(name, row) + key.removeprefix(ROOT): texts for key, texts in new_row_entries.items()}
+        return {**self.entries, **renamed_entries, f"{name}#row": [*rows, row]}
 
     def _shown_problem(self, path: str, message: str) -> tuple[Field, str]:
-        """Return the field that displays a problem, and its text. In a JSON text, that says where the problem is."""
-        found = self._field_at(path)
-        inner_path = path.removeprefix(found.path).removeprefix(".") if found.shape.kind == "json" else ""
-        return found, f"{inner_path}: {message}" if inner_path else message
+        """Return the field that displays a problem, and the message to show.
+
+        A JSON field has no nested fields, so its message begins with the path inside the JSON.
+        """
+        enclosing = self._field_at(path)
+        inner_path = path.removeprefix(enclosing.path).removeprefix(".") if enclosing.shape.kind == "json" else ""
+        return enclosing, f"{inner_path}: {message}" if inner_path else message
 
     def _field_at(self, path: str) -> Field:
         """Return the innermost field that contains a path; it displays that path's problems."""
         enclosing = [
-            one for one in self._fields if path == one.path or path.startswith((f"{one.path}.", f"{one.path}["))
+            candidate
+            for candidate in self._fields
+            if path == candidate.path or path.startswith((f"{candidate.path}.", f"{candidate.path}["))
         ]
-        return max(enclosing, key=lambda one: len(one.path), default=self.root)
+        return max(enclosing, key=lambda candidate: len(candidate.path), default=self.root)

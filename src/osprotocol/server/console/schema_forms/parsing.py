@@ -1,7 +1,11 @@
 """Parses a submitted form into a JSON value. An untouched field keeps its exact initial value.
 
-A field is touched if its entries differ from what a browser would submit for its initial entries. Only touched fields
-are parsed.
+A round trip through a browser can alter text, for example its line breaks or the seconds of a time. Parsing every field
+would therefore make changes that the user did not intend. So only *touched* fields are parsed: those whose entries (the
+raw text of their inputs) differ from what a browser would submit for the initial entries.
+
+`read` is the entry point. `ABSENT` means that there is no value, so the key is omitted and its default applies.
+`HIDDEN` stands for a secret whose value the form does not know.
 """
 
 from __future__ import annotations
@@ -29,6 +33,7 @@ from osprotocol.server.console.schema_forms.shapes import ABSENT, Shape
 
 _LINE_BREAK = re.compile(r"\r\n?")
 _ZERO_SECONDS = re.compile(r"(?:(?<=^\d\d:\d\d)|(?<=T\d\d:\d\d)):00(?:\.0+)?\Z|\.0+\Z")
+"""Matches zero seconds or a zero fraction at the end of a time, which a browser's picker may add or drop."""
 _BOUNDS = {
     "minimum": "ge",
     "exclusiveMinimum": "gt",
@@ -36,6 +41,7 @@ _BOUNDS = {
     "exclusiveMaximum": "lt",
     "multipleOf": "multiple_of",
 }
+"""The names that pydantic-core has for the bounds of JSON Schema. `_DIGITS` does the same for limits on digits."""
 _DIGITS = {"maxDigits": "max_digits", "decimalPlaces": "decimal_places"}
 _LOSSY_KINDS = ("json", "moment", "time", "kept")
 """The kinds whose JSON may lose part of the Python value, such as its class or the name of its time zone."""
@@ -46,7 +52,7 @@ class ParsedForm(NamedTuple):
 
     Attributes:
         value: the JSON value; `ABSENT` if it cannot be determined. If no field was touched, this is the form's initial
-        value itself, not a copy.
+            value itself, not a copy.
         problems: the path and message of each invalid field, as in validation errors.
     """
 
@@ -59,15 +65,21 @@ def read(form: Form, *, is_typed: bool = False) -> ParsedForm:
 
     Args:
         form: the form with its submitted entries.
-        is_typed: whether a Python type loads the value, and so supplies the defaults that JSON cannot hold exactly.
+        is_typed: whether a Python type will load the value. If so, untouched defaults that JSON cannot hold exactly
+            are omitted, so that the type supplies the originals.
     """
     parser = _Parser(form.mark, is_typed)
     value, problems = parser.value_of(form.root), parser.problems
     if value is ABSENT:
         return ParsedForm(ABSENT, tuple(problems) or (("$", "is required"),))
+    # A field that could not be parsed is missing from the value. Do not report it again as violating the schema.
     reported_paths = tuple(path for path, _ in problems)
-    others = (one for one in problems_in(value, form.schema, Strictness.TYPE) if not one[0].startswith(reported_paths))
-    return ParsedForm(value, (*problems, *others))
+    schema_problems = (
+        problem
+        for problem in problems_in(value, form.schema, Strictness.TYPE)
+        if not problem[0].startswith(reported_paths)
+    )
+    return ParsedForm(value, (*problems, *schema_problems))
 
 
 def is_touched(field: Field) -> bool:
@@ -79,6 +91,7 @@ def is_touched(field: Field) -> bool:
         for name, texts in field.initial_inputs.items()
     ):
         return True
+    # The fields of a group that is switched off do not count.
     return (field.kind != "group" or field.is_on) and any(map(is_touched, field.fields))
 
 
@@ -91,16 +104,19 @@ def _normalized(field: Field, texts: list[str]) -> list[str]:
 
 
 class _Parser:
+    """Converts a tree of fields to a value, and collects the `problems` of all fields as (path, message)."""
+
     def __init__(self, mark: Mark, is_typed: bool) -> None:
         self._mark, self._is_typed = mark, is_typed
         self.problems: list[tuple[str, str]] = []
 
     def value_of(self, field: Field, *, parent_is_prefilled: bool = False) -> Any:
-        """Return a field's value; `ABSENT` if it is omitted, or invalid and added to `problems`.
+        """Return a field's value; `ABSENT` if the field is omitted, or is invalid and was added to `problems`.
 
         Args:
             field: the field to parse.
-            parent_is_prefilled: whether the enclosing object has an initial value, which omits keys on purpose.
+            parent_is_prefilled: whether the enclosing object has an initial value. A key that this value lacks then
+                stays omitted, instead of getting its default.
         """
         if not is_touched(field):
             if field.is_default and not field.shape.required and (parent_is_prefilled or self._omits_default(field)):
@@ -113,6 +129,7 @@ class _Parser:
             return self._object(field)
         if field.kind == "rows":
             rows = [self._nested_value(row, "is empty; enter a value or remove it") for row in field.fields]
+            # An invalid row becomes None, so that later rows keep their indexes in error paths.
             return [None if row is ABSENT else row for row in rows]
         try:
             return _parse_leaf(field, self._mark)
@@ -136,19 +153,22 @@ class _Parser:
         is_prefilled = isinstance(field.initial_value, dict)
         initial = field.initial_value if is_prefilled else {}
         value = {key: part for key, part in initial.items() if not has_hidden(part)}
-        for name, inner in zip(field.shape.fields, field.fields, strict=True):
+        for name, child_field in zip(field.shape.fields, field.fields, strict=True):
             key = field.shape.key_in(initial, name)
             value[key] = self._nested_value(
-                inner, "is required" if inner.shape.required else "", parent_is_prefilled=is_prefilled
+                child_field, "is required" if child_field.shape.required else "", parent_is_prefilled=is_prefilled
             )
         return {key: part for key, part in value.items() if part is not ABSENT}
 
-    def _nested_value(self, field: Field, missing: str, *, parent_is_prefilled: bool = False) -> Any:
-        """Return `value_of` a nested field. If it was left empty, record `missing` as a problem, unless that is ""."""
-        before = len(self.problems)
+    def _nested_value(self, field: Field, missing_message: str, *, parent_is_prefilled: bool = False) -> Any:
+        """Return the value of a nested field. If the field was left empty, record `missing_message` as its problem.
+
+        An empty message means that the field may be left empty.
+        """
+        problem_count = len(self.problems)
         value = self.value_of(field, parent_is_prefilled=parent_is_prefilled)
-        if value is ABSENT and missing and len(self.problems) == before:
-            self.problems.append((field.path, missing))
+        if value is ABSENT and missing_message and len(self.problems) == problem_count:
+            self.problems.append((field.path, missing_message))
         return value
 
     def _empty_value(self, field: Field) -> Any:
@@ -157,12 +177,19 @@ class _Parser:
         if shape.nullable:
             return None
         had_value = field.initial_value is not ABSENT and not has_hidden(field.initial_value)
+        # If the user cleared a list or an optional text, return an empty value. Omitting it would bring back the
+        # default.
         if shape.kind in ("rows", "checkboxes") and (shape.required or had_value):
             return []
         return "" if shape.kind in ("text", "area") and had_value and not shape.required else ABSENT
 
 
 def _parse_leaf(field: Field, mark: Mark) -> Any:
+    """Parse a field that has no nested fields. `mark` is the reader's decimal mark.
+
+    Raises:
+        ValueError, InvalidValueError, LimitExceededError: the text is not valid. The message is shown to the user.
+    """
     shape, text = field.shape, field.value.strip()
     match shape.kind:
         case "text" if shape.is_duration:
@@ -191,17 +218,24 @@ def _parse_leaf(field: Field, mark: Mark) -> Any:
 
 
 def _selected_options(field: Field) -> Any:
-    """Return the selected option or options. Those that were already selected keep their order; new ones follow."""
-    chosen, is_one = [value for value, _ in field.shape.options if value in field.typed], field.kind != "checkboxes"
+    """Return the selected option, or the list of checked options.
+
+    In a list, the options of the initial value keep their order, and newly checked options follow.
+    """
+    chosen, is_single_choice = (
+        [value for value, _ in field.shape.options if value in field.typed],
+        field.kind != "checkboxes",
+    )
     if len(set(chosen)) != len(set(field.typed)):
-        raise ValueError(f"{'must be one' if is_one else 'has a value that is none'} of the options")
-    if is_one:
+        raise ValueError(f"{'must be one' if is_single_choice else 'has a value that is none'} of the options")
+    if is_single_choice:
         return decode(chosen[0])
-    kept = [value for value in field.initial_inputs[field.name] if value in chosen]
-    return [decode(value) for value in (*kept, *(value for value in chosen if value not in kept))]
+    still_selected = [value for value in field.initial_inputs[field.name] if value in chosen]
+    return [decode(value) for value in (*still_selected, *(value for value in chosen if value not in still_selected))]
 
 
 def _number(text: str) -> int | float:
+    """Convert normalized number text to an int if it has only digits, and otherwise to a finite float."""
     with suppress(ValueError):
         number = int(text) if text.removeprefix("-").isdigit() else float(text)
         if isinstance(number, int) or math.isfinite(number):
@@ -209,16 +243,20 @@ def _number(text: str) -> int | float:
     raise ValueError("has too many digits")
 
 
-def _decimal(typed: str, shape: Shape, mark: Mark) -> Any:
-    """Parse a Decimal to text, which keeps its digits. If the field also accepts text, return a non-number as typed."""
+def _decimal(raw_text: str, shape: Shape, mark: Mark) -> Any:
+    """Parse a decimal field. A Decimal is returned as text, which keeps its digits.
+
+    If the type is ``float | str`` (`Shape.takes_text`), guess which is meant: ``12.5`` becomes a number, while ``n/a``,
+    ``007`` and ``12.50`` stay text, because a number would not preserve them.
+    """
     try:
-        text = read_number(typed, mark)
+        text = read_number(raw_text, mark)
     except ValueError as error:
         if shape.takes_text and not isinstance(error, AmbiguousError):
-            return typed
+            return raw_text
         raise
-    if shape.takes_text and re.match(r"\s*(\+|0\d)", typed):
-        return typed  # a code or a phone number
+    if shape.takes_text and re.match(r"\s*(\+|0\d)", raw_text):
+        return raw_text  # a code or a phone number
     _check_decimal(text, shape.limits)
     return _number(text) if shape.takes_text and encode(_number(text)) == text else text
 
@@ -244,12 +282,13 @@ def _check_decimal(text: str, limits: Mapping[str, Any]) -> None:
 
 def _moment(field: Field, mark: Mark) -> str:
     """Parse a date-time. If only the zone changed, keep the fraction of a second, which the picker does not show."""
-    local, initial = (
+    local, initial_match = (
         field.value,
         MOMENT.fullmatch(field.initial_value) if isinstance(field.initial_value, str) else None,
     )
-    if initial is not None and _normalized(field, [local]) == _normalized(
+    if initial_match is not None and _normalized(field, [local]) == _normalized(
         field, [first_of(field.initial_inputs, field.name)]
     ):
-        local = f"{initial[1]}T{initial[2]}{initial[3] or ''}"
+        # Groups 1 to 3 are the date, the time and the fraction.
+        local = f"{initial_match[1]}T{initial_match[2]}{initial_match[3] or ''}"
     return read_moment(local, mark, field.zone)

@@ -1,4 +1,10 @@
-"""Adapts the shape of a form to its initial value, so that no control gets a value that it cannot hold. Pure."""
+"""Adapts the shape of a form to its initial value, so that no control gets a value that it cannot hold. Pure.
+
+``shapes.py`` chooses controls from the schema alone, but the initial value may not fit them: it may have another type,
+contain a file, or be too large to submit. Such a field falls back to the kind ``json``, a text area for JSON, or to
+``kept``, which has no control and leaves the value unchanged. `Form` in ``fields.py`` calls `within_limit` once for the
+whole form, and then `fitted` for each field.
+"""
 
 from __future__ import annotations
 
@@ -22,6 +28,7 @@ MOMENT: Final = re.compile(r"(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d)?)(\.\d+)?(
 """Captures the date, time, fraction and offset."""
 NUMBER: Final = re.compile(r"-?[0-9]+(\.[0-9]+)?([eE][+-]?[0-9]+)?")
 _MAX_LEAVES: Final = 2_000
+"""The most scalar values in a list that is edited as rows; a larger list is edited as JSON."""
 _MAX_FORM_BYTES: Final = 600_000
 """The size limit for the values of a submitted form; the server accepts about 1 MiB."""
 _TOO_LARGE_HINTS: Final = ("This is too large to change in a form. It stays as it is.",)
@@ -35,6 +42,7 @@ _TYPES_BY_KIND: Final[dict[str, tuple[type, ...]]] = {
     "decimal": (int, float, str),
     **dict.fromkeys(("text", "area", "email", "url", "date", "time", "moment"), (str,)),
 }
+"""The types of value that each kind of control can display. Kinds that are not listed accept any type."""
 _PICKER_FORMATS: Final = {
     "date": (re.compile(r"\d{4}-\d\d-\d\d"), ""),
     "time": (re.compile(r"\d\d:\d\d(:\d\d)?"), "2000-01-01T"),
@@ -63,7 +71,13 @@ def has_hidden(value: Any) -> bool:
 
 
 def fitted(shape: Shape, value: Any) -> Shape:
-    """Return a shape whose control can display the value. Nested shapes are adapted by their own calls."""
+    """Return a shape whose control can display the value. Nested shapes are adapted by their own calls.
+
+    - A file, or a JSON field with a file in it, becomes ``kept``.
+    - A value of the wrong type, an unknown option in a list, or an overlong list becomes ``json``.
+    - Text with line breaks gets a text area.
+    - A date or time that the browser's picker would alter loses the picker.
+    """
     if value is ABSENT or value is HIDDEN or value is None or shape.kind == "kept":
         return shape
     is_mismatch = type(value) not in _TYPES_BY_KIND.get(shape.kind, (type(value),))
@@ -80,21 +94,25 @@ def fitted(shape: Shape, value: Any) -> Shape:
             return replace(shape, kind="area")
         if shape.kind in _PICKER_FORMATS:
             return replace(shape, has_picker=_fits_picker(shape.kind, value))
+        # A number that is written as text is taken for a Decimal, so an edit must keep it as text too.
         if shape.kind == "decimal" and NUMBER.fullmatch(value):
             return replace(shape, takes_text=False, hints=("A decimal number", *shape.hints[1:]))
     return shape
 
 
 def _fits_picker(kind: str, text: str) -> bool:
+    """Return whether the browser's picker for a date, time or moment can hold the text unchanged."""
     pattern, prefix = _PICKER_FORMATS[kind]
     try:
         datetime.fromisoformat(prefix + text)
     except ValueError:
         return False
+    # Newer versions of Python parse the hour 24, which a picker cannot hold.
     return pattern.fullmatch(text) is not None and "T24" not in prefix + text
 
 
 def _as_leaf(shape: Shape, kind: str, hints: tuple[str, ...]) -> Shape:
+    """Return the shape as another kind, without options or nested fields."""
     return replace(shape, kind=kind, hints=hints, options=(), fields={}, item=None)
 
 
@@ -106,6 +124,7 @@ def within_limit(shape: Shape, value: Any, budget_bytes: int = _MAX_FORM_BYTES) 
         return _as_leaf(shape, "kept", _TOO_LARGE_HINTS)
     parts = {name: value.get(shape.key_in(value, name)) for name in shape.fields}
     fields = dict(shape.fields)
+    # The smallest fields use the budget first, so that as many as possible stay editable.
     for size, name in sorted((_encoded_size(part), name) for name, part in parts.items()):
         fields[name] = within_limit(fields[name], parts[name], budget_bytes)
         budget_bytes = max(0, budget_bytes - size)
@@ -113,4 +132,5 @@ def within_limit(shape: Shape, value: Any, budget_bytes: int = _MAX_FORM_BYTES) 
 
 
 def _encoded_size(value: Any) -> int:
+    """Estimate how many bytes a value takes in the URL-encoded body of a submitted form."""
     return len(quote_plus(json.dumps(value, indent=2, ensure_ascii=False, default=str)))

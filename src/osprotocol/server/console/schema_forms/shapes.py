@@ -1,6 +1,8 @@
-"""Maps a JSON Schema to a tree of shapes, which describe the fields of a form. Pure.
+"""Chooses a form control for each part of a JSON Schema. Pure.
 
-It covers the schemas that pydantic writes. Anything else becomes a JSON text box, so every schema can be answered.
+The result is a tree of *shapes*. A `Shape` describes one field (its control, label and hints) without any value;
+``fields.py`` adds the values. The schemas that pydantic writes get specific controls. Anything else becomes a text box
+for JSON, so a form exists for every schema.
 """
 
 from __future__ import annotations
@@ -51,28 +53,37 @@ _FORMAT_HINTS = {
 
 @dataclass(frozen=True, slots=True)
 class Shape:
-    """The description of one form field.
+    """The description of one form field, without its value.
+
+    Most kinds are named after their HTML control or their type: ``text``, ``email``, ``url``, ``date``, ``time``,
+    ``password``, ``decimal``, ``integer``, ``number``, ``checkbox``, ``radios`` and ``select``. The others are:
+
+    - ``area``: a text area.
+    - ``moment``: a local date and time, with a second input for the time zone.
+    - ``fixed``: a choice with only one valid value.
+    - ``checkboxes``: a list whose items are chosen from fixed options.
+    - ``group``: an object, with a nested field for each property.
+    - ``rows``: a list, with a nested field for each item.
+    - ``json``: a text area for any JSON value.
+    - ``kept``: no control; the value stays unchanged.
 
     Attributes:
         label: the visible label.
-        kind: the control: ``text``, ``area`` (a text area), ``email``, ``url``, ``date``, ``time``, ``password``,
-        ``decimal``, ``integer``, ``number``, ``moment`` (a local time and its zone), ``checkbox``, ``radios``,
-        ``select``, ``fixed`` (only one value is valid), ``checkboxes``, ``group`` (an object), ``rows`` (a list),
-        ``json``, or ``kept`` (no control; the value stays unchanged).
+        kind: the control, as listed above.
         help: the schema's description.
         required: whether the value must be present; always true for the root.
         nullable: whether null is valid; an empty field then means null.
         default: the value that applies if the field is omitted; `ABSENT` if there is none.
-        hints: the value's constraints, as text.
+        hints: the value's constraints, as text for the user.
         options: the allowed values as JSON, each with its label.
         fields: a group's fields, by key.
         item: the shape of each row of a list.
         min_items, max_items: the bounds on a list's number of rows.
-        other_names: a group's alternative keys, each mapped to the key of its field.
-        limits: the schema of a decimal's number variant.
-        takes_text: whether a decimal field also accepts text that is not a number.
+        other_names: a group's alternative keys, such as pydantic's aliases, each mapped to the key of its field.
+        limits: for a decimal, the schema of its number variant, which holds the bounds.
+        takes_text: whether a decimal field also accepts text that is not a number, as ``float | str`` does.
         has_picker: whether the browser's picker can hold the value of a date, time or moment.
-        is_duration: whether a text is a duration.
+        is_duration: whether a text field holds a duration.
     """
 
     label: str
@@ -94,9 +105,12 @@ class Shape:
     is_duration: bool = False
 
     def key_in(self, value: Mapping[str, Any], name: str) -> str:
-        """Return the key under which an object holds a field of this group; the field's own key if it is missing."""
-        others = (key for key, target in self.other_names.items() if target == name and key in value)
-        return name if name in value else next(others, name)
+        """Return the key under which the object `value` holds the field `name`: that name or an alias.
+
+        If the object lacks the field, return `name`.
+        """
+        aliases = (key for key, target in self.other_names.items() if target == name and key in value)
+        return name if name in value else next(aliases, name)
 
     @property
     def can_be_empty(self) -> bool:
@@ -106,25 +120,36 @@ class Shape:
 
 
 def shape_of(schema: Any, label: str = "Answer") -> Shape:
-    """Return the root shape of an answer or input."""
+    """Return the tree of shapes for a schema. `label` names the root field if the schema has no title."""
     root = schema if isinstance(schema, Mapping) else {}
     return _shape(root, root, label, True, ())
 
 
-def _shape(schema: Any, root: Mapping[str, Any], name: str, required: bool, seen: tuple[str, ...]) -> Shape:
-    own = schema if isinstance(schema, Mapping) else {}
-    plain, nullable, seen = unwrap(own, root, seen)
-    title = str(own.get("title") or "")
+def _shape(schema: Any, root: Mapping[str, Any], name: str, required: bool, references: tuple[str, ...]) -> Shape:
+    """Return the shape of one subschema, with its nested shapes.
+
+    Args:
+        schema: the subschema as written, which may be a ``$ref`` or "X or null".
+        root: the whole schema, in which references are resolved.
+        name: the property's name, from which the label is derived if there is no title.
+        required: whether the enclosing object requires the property.
+        references: the ``$ref`` values followed so far. They are not followed again, so a recursive type ends in a JSON
+            field.
+    """
+    declared = schema if isinstance(schema, Mapping) else {}
+    resolved, nullable, references = unwrap(declared, root, references)
+    title = str(declared.get("title") or "")
     if title == name.title().replace("_", " ").strip():
         title = ""  # pydantic derived it from the name
+    # The title of a referenced schema is the name of its class, which is a good label only for the root.
     shape = Shape(
-        label=title or str((plain.get("title") if own is root else "") or humanized(name)),
-        help=str(plain.get("description") or ""),
+        label=title or str((resolved.get("title") if declared is root else "") or humanized(name)),
+        help=str(resolved.get("description") or ""),
         required=required,
         nullable=nullable,
-        default=plain.get("default", ABSENT),
+        default=resolved.get("default", ABSENT),
     )
-    shape = _choice_shape(plain, shape) or _shape_by_type(plain, shape, root, name, seen)
+    shape = _choice_shape(resolved, shape) or _shape_by_type(resolved, shape, root, name, references)
     if shape.kind == "json":
         return replace(shape, hints=JSON_HINTS)
     has_default = isinstance(shape.default, str | int | float) and shape.default != ""
@@ -134,17 +159,17 @@ def _shape(schema: Any, root: Mapping[str, Any], name: str, required: bool, seen
     return shape
 
 
-def _choice_shape(plain: Schema, shape: Shape) -> Shape | None:
+def _choice_shape(resolved: Schema, shape: Shape) -> Shape | None:
     """Return the shape of a choice if the schema allows only certain values; otherwise None."""
-    variants = plain.get("oneOf") or plain.get("anyOf") or []
-    values = plain.get("enum")
+    variants = resolved.get("oneOf") or resolved.get("anyOf") or []
+    values = resolved.get("enum")
     options: list[tuple[Any, str]] = []
-    if "const" in plain:
-        options = [(plain["const"], _label(plain["const"]))]
+    if "const" in resolved:
+        options = [(resolved["const"], _label(resolved["const"]))]
     elif isinstance(values, list):
         options = [(value, _label(value)) for value in values]
-    elif len(variants) > 1 and all(isinstance(one, Mapping) and "const" in one for one in variants):
-        options = [(one["const"], str(one.get("title") or _label(one["const"]))) for one in variants]
+    elif len(variants) > 1 and all(isinstance(variant, Mapping) and "const" in variant for variant in variants):
+        options = [(variant["const"], str(variant.get("title") or _label(variant["const"]))) for variant in variants]
     if not options:
         return None
     is_fixed = len(options) == 1 and shape.required and not shape.nullable
@@ -160,38 +185,45 @@ def _label(value: Any) -> str:
     return "None" if value is None else encode(value)
 
 
-def _shape_by_type(plain: Schema, shape: Shape, root: Schema, name: str, seen: tuple[str, ...]) -> Shape:
-    match plain.get("type"):
+def _shape_by_type(resolved: Schema, shape: Shape, root: Schema, name: str, references: tuple[str, ...]) -> Shape:
+    """Return `shape` with the control for the schema's type. If no control fits, it stays a JSON field."""
+    match resolved.get("type"):
         case "string":
-            return _text_shape(plain, shape, not seen and plain is root)
+            return _text_shape(resolved, shape, not references and resolved is root)
         case "integer":
-            return replace(shape, kind="integer", hints=_number_hints(plain, "a whole number"))
+            return replace(shape, kind="integer", hints=_number_hints(resolved, "a whole number"))
         case "number":
-            return replace(shape, kind="number", hints=_number_hints(plain))
+            return replace(shape, kind="number", hints=_number_hints(resolved))
+        # A checkbox cannot say "no answer", so it fits only where leaving the field out means True or False.
         case "boolean" if isinstance(shape.default, bool) and not shape.required and not shape.nullable:
-            return replace(shape, kind="checkbox")  # no third state is possible
+            return replace(shape, kind="checkbox")
         case "boolean":
             return replace(shape, kind="radios", options=_YES_OR_NO)
-        case "array" if isinstance(plain.get("items"), Mapping) and not plain.get("prefixItems"):
-            return _list_shape(plain, shape, root, name, seen)
-        case "object" if FILE in (plain.get("properties") or ()):
+        case "array" if isinstance(resolved.get("items"), Mapping) and not resolved.get("prefixItems"):
+            return _list_shape(resolved, shape, root, name, references)
+        case "object" if FILE in (resolved.get("properties") or ()):
             return replace(shape, kind="kept", hints=FILE_HINTS)
-        case "object" if isinstance(plain.get("properties"), Mapping):
-            required_keys = plain.get("required") or ()
-            properties = plain["properties"].items()
-            fields = {key: _shape(child, root, key, key in required_keys, seen) for key, child in properties}
-            others = plain.get(OTHER_NAMES)
-            return replace(shape, kind="group", fields=fields, other_names=others if isinstance(others, dict) else {})
-        case None if "anyOf" in plain:
-            numeric = _numeric_shape(plain["anyOf"], shape)
-            return replace(numeric, limits={}) if CONVERTED in plain else numeric  # the limits apply after conversion
+        case "object" if isinstance(resolved.get("properties"), Mapping):
+            required_keys = resolved.get("required") or ()
+            properties = resolved["properties"].items()
+            fields = {key: _shape(child, root, key, key in required_keys, references) for key, child in properties}
+            aliases = resolved.get(OTHER_NAMES)
+            return replace(shape, kind="group", fields=fields, other_names=aliases if isinstance(aliases, dict) else {})
+        case None if "anyOf" in resolved:
+            numeric = _numeric_shape(resolved["anyOf"], shape)
+            # If a validator converts the input first, the limits apply to its result and cannot be checked here.
+            return replace(numeric, limits={}) if CONVERTED in resolved else numeric
         case _:
             return shape
 
 
 def _numeric_shape(variants: Sequence[Any], shape: Shape) -> Shape:
-    """Return the shape of ``int | float``, or of a Decimal: a number or text, since only text keeps its digits."""
-    by_type = {str(one.get("type")): one for one in variants if isinstance(one, Mapping)}
+    """Return the shape of a union that holds a number; for any other union, return `shape` unchanged.
+
+    ``int | float`` is a number field. "Number or string" is a decimal field: pydantic describes a Decimal that way,
+    because only text keeps its digits, but the type may also be ``float | str``.
+    """
+    by_type = {str(variant.get("type")): variant for variant in variants if isinstance(variant, Mapping)}
     if len(variants) == 2 and by_type.keys() == {"integer", "number"}:
         return replace(shape, kind="number", hints=_number_hints(by_type["number"]))
     if len(variants) != 2 or by_type.keys() != {"number", "string"} or by_type["string"].keys() - {"type", "pattern"}:
@@ -202,39 +234,44 @@ def _numeric_shape(variants: Sequence[Any], shape: Shape) -> Shape:
     return replace(shape, kind="decimal", hints=hints, limits=number, takes_text=not is_decimal)
 
 
-def _text_shape(plain: Schema, shape: Shape, is_root: bool) -> Shape:
-    string_format, max_length = str(plain.get("format")), plain.get("maxLength")
-    hints = _size_hints(plain, "minLength", "maxLength", "characters")
+def _text_shape(resolved: Schema, shape: Shape, is_root: bool) -> Shape:
+    """Return the shape of a string. If it is the whole form (`is_root`) and has no length limit, use a text area."""
+    string_format, max_length = str(resolved.get("format")), resolved.get("maxLength")
+    hints = _size_hints(resolved, "minLength", "maxLength", "characters")
     if string_format in _FORMAT_HINTS:
         hints += (_FORMAT_HINTS[string_format],)
     # Few people can read patterns. If the field has a description, show the pattern only with the error.
-    if plain.get("pattern") and not shape.help:
-        hints += (f"Must match {plain['pattern']}",)
+    if resolved.get("pattern") and not shape.help:
+        hints += (f"Must match {resolved['pattern']}",)
     has_lines = isinstance(shape.default, str) and "\n" in shape.default
     is_long = is_root if max_length is None else max_length > _MAX_ONE_LINE_CHARACTERS
-    plain_kind = "area" if is_long or has_lines or string_format in _LONG_FORMATS else "text"
+    fallback_kind = "area" if is_long or has_lines or string_format in _LONG_FORMATS else "text"
     return replace(
         shape,
-        kind=_KINDS_BY_FORMAT.get(string_format, plain_kind),
+        kind=_KINDS_BY_FORMAT.get(string_format, fallback_kind),
         hints=hints,
         is_duration=string_format == "duration",
     )
 
 
-def _list_shape(plain: Schema, shape: Shape, root: Schema, name: str, seen: tuple[str, ...]) -> Shape:
-    shape = replace(shape, hints=_size_hints(plain, "minItems", "maxItems", "items"))
-    item = _shape(plain["items"], root, singular(name), True, seen)
+def _list_shape(resolved: Schema, shape: Shape, root: Schema, name: str, references: tuple[str, ...]) -> Shape:
+    """Return the shape of a list: checkboxes if its items are a choice other than yes or no, and otherwise rows."""
+    shape = replace(shape, hints=_size_hints(resolved, "minItems", "maxItems", "items"))
+    item = _shape(resolved["items"], root, singular(name), True, references)
     if item.kind in ("radios", "select") and item.options != _YES_OR_NO and not item.nullable:
         return replace(shape, kind="checkboxes", options=item.options)
-    max_items = plain.get("maxItems")
-    min_items = int(plain.get("minItems") or 0)
+    max_items = resolved.get("maxItems")
+    min_items = int(resolved.get("minItems") or 0)
     return replace(
         shape, kind="rows", item=item, min_items=min_items, max_items=max_items if isinstance(max_items, int) else None
     )
 
 
 def singular(name: str) -> str:
-    """Return the name for one item of a list."""
+    """Guess the singular of a list's name, to label its rows: ``entries`` becomes ``entry``.
+
+    A wrong guess affects only the label.
+    """
     if name.endswith("ies"):
         return name[:-3] + "y"
     if name.endswith("s") and not name.endswith("ss") and len(name) > 3:
@@ -245,9 +282,9 @@ def singular(name: str) -> str:
 # ----------------------------------------------------------------------------------------------- limit hints
 
 
-def _number_hints(plain: Schema, noun: str = "") -> tuple[str, ...]:
+def _number_hints(resolved: Schema, noun: str = "") -> tuple[str, ...]:
     """Return a number's constraints as one hint; none if any number is valid."""
-    bound_by_keyword = {key: _number_text(plain[key]) for key, _ in _BOUNDS if plain.get(key) is not None}
+    bound_by_keyword = {key: _number_text(resolved[key]) for key, _ in _BOUNDS if resolved.get(key) is not None}
     if "minimum" in bound_by_keyword and "maximum" in bound_by_keyword:
         noun = f"{noun} from {bound_by_keyword.pop('minimum')} to {bound_by_keyword.pop('maximum')}".lstrip()
     bounds = [template.format(bound_by_keyword[key]) for key, template in _BOUNDS if key in bound_by_keyword]
@@ -261,8 +298,9 @@ def _number_text(value: Any) -> str:
     return unambiguous(f"{value:,}" if isinstance(value, int) and not isinstance(value, bool) else _label(value))
 
 
-def _size_hints(plain: Schema, min_keyword: str, max_keyword: str, unit: str) -> tuple[str, ...]:
-    low, high = plain.get(min_keyword), plain.get(max_keyword)
+def _size_hints(resolved: Schema, min_keyword: str, max_keyword: str, unit: str) -> tuple[str, ...]:
+    """Return a hint such as ``From 2 to 5 items``; none without bounds. "At least 1 character" is left out."""
+    low, high = resolved.get(min_keyword), resolved.get(max_keyword)
     low = None if unit == "characters" and low == 1 else low
     unit = unit.removesuffix("s") if (high if high is not None else low) == 1 else unit
     if low and high:

@@ -1,4 +1,8 @@
-"""Starting a run from the entries of the start form."""
+"""Starts a run from the submitted start form of a workflow.
+
+The route in ``pages/workflows.py`` calls `options_of` for the form's fixed fields, and then `start` with the fields
+that were generated from the workflow's input schema.
+"""
 
 from __future__ import annotations
 
@@ -25,21 +29,23 @@ ACTIONS = (
     ("cancel", "the run is cancelled"),
     ("continue", "the run continues, with a log entry"),
 )
+"""The choices for what happens when a run times out: the value of ``on_timeout``, and its label."""
 _FIELD_BY_OPTION = {"Timeout.ms": "timeout", "RunOptions.labels": "labels", "RunOptions.idempotency_key": "key"}
+"""The form field at which to show an `InvalidOptionError`, by the option that the error names."""
 
 
 def options_of(entries: Mapping[str, str]) -> tuple[RunOptions | None, list[tuple[str, str]]]:
-    """Parse the run options. Return them, or None, and the name and problem of each invalid field.
+    """Parse the run options. Return (options, []), or (None, problems) with each invalid field's name and message.
 
     Args:
-        entries: ``labels``, one ``name=value`` per line; ``timeout``, for example ``1h30m``; ``on_timeout``: fail,
-            cancel or continue; ``key``, the idempotency key. All may be empty.
+        entries: the form's fields, each of which may be empty. ``labels`` has one ``name=value`` per line, ``timeout``
+            is a duration such as ``1h30m``, ``on_timeout`` is a value of `ACTIONS`, and ``key`` is the idempotency key.
     """
     problems: list[tuple[str, str]] = []
     labels: dict[str, str] = {}
     for line in filter(None, map(str.strip, entries["labels"].splitlines())):
-        name, sign, value = line.partition("=")
-        if not sign or not name.strip():
+        name, separator, value = line.partition("=")
+        if not separator or not name.strip():
             problems.append(("labels", f"{line[:60]!r} must have the form name=value"))
         labels[name.strip()] = value.strip()
     text, timeout = entries["timeout"].strip().lower(), None
@@ -60,15 +66,18 @@ def options_of(entries: Mapping[str, str]) -> tuple[RunOptions | None, list[tupl
 async def start(state: ScopedState, name: str, form: Form | None, options: RunOptions, nonce: str) -> str:
     """Start a run and return its id. Resubmitting a form returns the same run, unless its entries have changed.
 
+    `name` is the workflow's name, and `form` is None if the workflow takes no input. `nonce` is the random text that
+    identifies this copy of the form (see `Submission`).
+
     Raises:
-        InvalidValueError: the input is not valid; it has the path of each problem.
-        UnknownWorkflowError: the workflow cannot be started here.
+        InvalidValueError: the input is not valid; the error has the path of each problem.
+        UnknownWorkflowError: this server has not loaded the workflow.
     """
-    data = _input_json(name, form)
-    fingerprint = digest(data + encode(options.to_wire()).encode())[:16]
+    input_json = _input_json(name, form)
+    fingerprint = digest(input_json + encode(options.to_wire()).encode())[:16]
 
     async def start_run() -> str:
-        return (await state.engine.start(name, data, options)).run_id
+        return (await state.engine.start(name, input_json, options)).run_id
 
     return await Submission(state, nonce, fingerprint).start_once(start_run)
 
@@ -78,8 +87,10 @@ def _input_json(name: str, form: Form | None) -> bytes:
     workflow = find_workflow(name)
     parsed = ParsedForm(ABSENT, ()) if form is None else read(form, is_typed=True)
     fields = {} if form is None or parsed.value is ABSENT else named(parsed.value, form.schema)
+    # The schema check has cut its list of problems short. Let the parameter types raise instead, because they count all
+    # problems.
     if is_shortened(parsed.problems):
-        workflow.parameters.read_named(fields)  # the types count all problems, which the schema does not
+        workflow.parameters.read_named(fields)
     if parsed.problems:
         raise InvalidValueError(f"input of workflow {name!r}", parsed.problems)
     text = encode(fields)
