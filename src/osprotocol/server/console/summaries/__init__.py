@@ -1,1 +1,1 @@
-"""Pure summaries of runs, failures and audit records for the pages."""
+"""Pure functions that compute the sentences, rows and charts of the console's pages from data already read."""

@@ -1,4 +1,9 @@
-"""Audit log entries as sentences: who did what to which run. Pure."""
+"""Turns entries of the audit log into sentences such as "Ana cancelled RUN without cleanup". Pure.
+
+An entry has an action, such as ``run.cancel``, and details that depend on the action. The template
+``_audit_entries.html`` calls `sentence_of`, and adds the actor's name and the link to the run. To word a new action,
+add it to one of the two tables.
+"""
 
 from __future__ import annotations
 
@@ -63,6 +68,7 @@ _VERB_AND_TARGET_BY_ACTION = {
     "webhook.delete": ("deleted webhook", "webhook"),
     "worker.evict": ("took all runs away from worker", "worker"),
 }
+"""For actions on something other than a run: the verb, and the key in the details that names the target."""
 _VERB_BY_ACTION = {
     "run.start": "started",
     "run.pause": "paused",
@@ -81,6 +87,7 @@ _VERB_BY_ACTION = {
     "session.close": "signed out",
     "session.fail": "could not sign in: the password was wrong",
 }
+"""The verbs of the actions whose object is the entry's run, or that have no object."""
 ACTIONS = frozenset((*_VERB_AND_TARGET_BY_ACTION, *_VERB_BY_ACTION, "request.vote", "runs.prune"))
 """The actions that have a sentence. Any other is shown by its name in the log."""
 
@@ -88,31 +95,38 @@ ACTIONS = frozenset((*_VERB_AND_TARGET_BY_ACTION, *_VERB_BY_ACTION, "request.vot
 def sentence_of(entry: AuditEntry) -> Sentence:
     """Return the sentence for an audit entry. It need not cover all of the entry's details."""
     detail, reason = entry.detail, str(entry.detail.get("reason") or "")
+    # A link for a request is an answer link. The table has the wording for a sign-in link.
     if entry.action == "link.add" and detail.get("request"):
         return Sentence("created a link for", f"{detail.get('user')} to answer")
     if entry.action in _VERB_AND_TARGET_BY_ACTION:
-        verb, name = _VERB_AND_TARGET_BY_ACTION[entry.action]
-        return Sentence(verb, str(detail.get(name, "")), _qualifier(entry.action, detail), reason)
+        verb, target_key = _VERB_AND_TARGET_BY_ACTION[entry.action]
+        return Sentence(verb, str(detail.get(target_key, "")), _qualifier(entry.action, detail), reason)
     verb = _VERB_BY_ACTION.get(entry.action, entry.action)
     if entry.action == "request.vote":
         verb = "approved" if detail.get("approved") else "rejected"
-        if changes := [FieldChange(one["field"], one["from"], one["to"]) for one in detail.get("changes", ())]:
-            more = f"{_qualifier(entry.action, detail)} ({summary(changes)})".lstrip()
-            return Sentence(f"changed and {verb}", more=more, reason=reason)
+        if changes := [
+            FieldChange(change["field"], change["from"], change["to"]) for change in detail.get("changes", ())
+        ]:
+            qualifier = f"{_qualifier(entry.action, detail)} ({summary(changes)})".lstrip()
+            return Sentence(f"changed and {verb}", more=qualifier, reason=reason)
     elif entry.action == "runs.prune":
         return Sentence("deleted", count(detail.get("runs", 0), "old run"))
     return Sentence(verb, more=f"{_qualifier(entry.action, detail)} {_missing_text(entry)}".strip(), reason=reason)
 
 
 def _missing_text(entry: AuditEntry) -> str:
-    """Return why an entry lacks the text that it had, so that an edit does not pass for a plain approval."""
+    """Return a note that an entry's reason or changes are damaged or deleted; "" if the entry is complete.
+
+    Without the note, an approval that edited the payload would look like a plain approval.
+    """
     if entry.detail.get("damaged"):
         return "(the details are damaged)"
-    what = "reason or changes" if entry.detail.get("approved") else "reason"
-    return f"({what} deleted with the run)" if entry.detail.get("erased") else ""
+    missing_parts = "reason or changes" if entry.detail.get("approved") else "reason"
+    return f"({missing_parts} deleted with the run)" if entry.detail.get("erased") else ""
 
 
 def _qualifier(action: str, detail: Mapping[str, Any]) -> str:
+    """Return the words that follow the target, such as ``without cleanup``; "" if there are none."""
     match action:
         case "run.cancel" if detail.get("graceful") is False:
             return "without cleanup"

@@ -1,4 +1,9 @@
-"""The geometry of a column chart of ended runs over time, by status, for a template to draw. Pure."""
+"""Computes the layout of a column chart over time, for the macros in ``_macros.html`` to draw. Pure.
+
+Each column stacks the numbers of runs that ended in one interval, by status. A chart can also show median durations
+instead. Callers make a `Column` for each interval, usually with `columns_of`, and pass the list to `chart`. Horizontal
+positions are percentages of the chart's width, and vertical positions are pixels.
+"""
 
 from __future__ import annotations
 
@@ -16,8 +21,11 @@ _MIN_HEIGHT_PX = 2.0
 _MARGIN = 0.12
 """The margin on each side of a column, as a share of its width."""
 _LABELS = 4
+"""The number of time labels below a chart."""
 _ROUND_TENTHS = (10, 15, 20, 25, 30, 40, 50, 60, 80, 100)
+"""The leading digits that count as round on the scale, in tenths: 1, 1.5, 2 and so on."""
 _UNITS_MS = (86_400_000, 3_600_000, 60_000, 1_000)
+"""A day, an hour, a minute and a second. A scale of durations is rounded in one of these units."""
 _DAY_LABELS_AFTER = timedelta(days=3)
 """A chart that spans more than this is labelled with days instead of hours."""
 
@@ -29,8 +37,8 @@ class Column:
     Attributes:
         at: the start of the interval.
         href: the URL that lists the column's runs.
-        runs: the counts by status, from bottom to top.
-        label: what the column shows, if it is no count.
+        runs: the counts by status, from bottom to top. In a chart of medians, this holds milliseconds.
+        label: the text of the column's value if that is a duration; "" to describe the counts.
     """
 
     at: datetime
@@ -50,7 +58,7 @@ class Part:
 
 @dataclass(frozen=True, slots=True)
 class DrawnColumn:
-    """A column with its position in per cent of the chart's width. `label` describes its counts."""
+    """A column with its `left` edge and `width` in percent of the chart's width. `label` describes its values."""
 
     at: datetime
     href: str
@@ -67,13 +75,15 @@ class DrawnColumn:
 
 @dataclass(frozen=True, slots=True)
 class Chart:
-    """The input of the template macros `chart` and `spark`.
+    """A chart that is ready to draw: the input of the template macros ``chart`` and ``spark`` (a sparkline).
 
     Attributes:
-        labels: the times below the columns, with their positions in per cent.
+        height: the height of the scale, in pixels.
+        columns: the columns, oldest first.
+        labels: the times below the columns, each with its position in percent.
         form: whether the labels show times or days.
-        scale: the values at the top, the middle and the floor; none if the chart is empty.
-        legend: what the color of each status means.
+        scale: the labels at the top, the middle and the bottom of the scale; none if the chart is empty.
+        legend: the text that explains the color of each status.
     """
 
     height: int
@@ -93,11 +103,11 @@ def columns_of(histogram: Histogram, url_for: Callable[[datetime, datetime], str
     """Return the columns of a histogram. `url_for` returns the URL of the runs that ended between two instants."""
     return [
         Column(
-            one.start,
-            url_for(one.start, one.end),
-            {"completed": one.completed, "cancelled": one.cancelled, "failed": one.failed},
+            bucket.start,
+            url_for(bucket.start, bucket.end),
+            {"completed": bucket.completed, "cancelled": bucket.cancelled, "failed": bucket.failed},
         )
-        for one in histogram.columns
+        for bucket in histogram.columns
     ]
 
 
@@ -113,21 +123,25 @@ def chart(columns: Sequence[Column], height: int = 72, *, shows_medians: bool = 
     """
     tallest = max((sum(column.runs.values()) for column in columns), default=0)
     middle = _round_middle(tallest, _UNITS_MS if shows_medians else ())
-    scale = height / (2 * middle)
+    pixels_per_unit = height / (2 * middle)
     width = 100 / max(1, len(columns))
     drawn = tuple(
-        _lay_out_column(column, number * width, width, height, scale) for number, column in enumerate(columns)
+        _lay_out_column(column, index * width, width, height, pixels_per_unit) for index, column in enumerate(columns)
     )
     step = max(1, len(columns) // _LABELS)
     labels = tuple((column.at, column.left) for column in drawn[: step * _LABELS : step])
     is_long = bool(columns) and columns[-1].at - columns[0].at > _DAY_LABELS_AFTER
-    marks = [duration(value) if shows_medians else f"{value:,}" for value in (2 * middle, middle)]
+    scale_labels = [duration(value) if shows_medians else f"{value:,}" for value in (2 * middle, middle)]
     legend = _legend(columns, shows_medians=shows_medians)
-    return Chart(height, drawn, labels, "day" if is_long else "time", (*marks, "0") if tallest else (), legend)
+    return Chart(height, drawn, labels, "day" if is_long else "time", (*scale_labels, "0") if tallest else (), legend)
 
 
 def _round_middle(tallest: int, units: Sequence[int]) -> int:
-    """Return the least round value that is at least half the tallest, in the largest unit that fits."""
+    """Return the value for the middle of the scale: the least round value that is at least half of `tallest`.
+
+    For 70 runs this is 40, so the scale ends at 80. With `units`, the value is round in the largest unit that fits,
+    such as 2 minutes instead of 150,000 milliseconds.
+    """
     half = max(1, tallest / 2)
     unit = next((unit for unit in units if unit <= half), 1)
     magnitude: int = 10 ** (len(str(int(half / unit))) - 1)
@@ -139,15 +153,18 @@ def _legend(columns: Sequence[Column], *, shows_medians: bool) -> dict[str, str]
     totals = Counter[str]()
     for column in columns:
         totals.update(column.runs)
-    drawn = {status: total for status, total in totals.items() if total}
-    return {status: "median duration" if shows_medians else f"{total:,} {status}" for status, total in drawn.items()}
+    nonzero_totals = {status: total for status, total in totals.items() if total}
+    return {
+        status: "median duration" if shows_medians else f"{total:,} {status}"
+        for status, total in nonzero_totals.items()
+    }
 
 
-def _lay_out_column(column: Column, left: float, width: float, height: int, scale: float) -> DrawnColumn:
+def _lay_out_column(column: Column, left: float, width: float, height: int, pixels_per_unit: float) -> DrawnColumn:
     top, parts = float(height), list[Part]()
     for status, number in column.runs.items():
         if number:
-            part_height = max(_MIN_HEIGHT_PX, number * scale)
+            part_height = max(_MIN_HEIGHT_PX, number * pixels_per_unit)
             top -= part_height
             parts.append(Part(status, top, part_height))
     label = ", ".join(f"{number:,} {status}" for status, number in column.runs.items() if number)

@@ -1,4 +1,9 @@
-"""Finds the line of user code that raised an exception, by parsing a Python traceback. Pure."""
+"""Finds the line of user code that raised an exception, by parsing the text of a traceback. Pure.
+
+The page of a failed run shows this line. The last frame of a traceback is often in a library, and the last exception
+often only wraps the real cause, so `raised_at` looks for the user's own frame in the earliest exception. This is a
+guess, and a wrong guess only shows a less helpful line.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +16,9 @@ _FRAME = re.compile(r'  File "(?P<file>[^"]+)", line (?P<number>[0-9]+), in (?P<
 _GROUP_PREFIX = re.compile(r"(?: *\| )+")
 """The prefix of the lines of an exception group."""
 _OF_PYTHON = re.compile(r"[/\\]lib[/\\]python3[^/\\]*[/\\][^/\\]+|^<frozen [^>]+>")
+"""Matches the part of a path that names a module or package of the standard library, or a frozen module."""
 _WRAPPER_ERROR = re.compile(r"osprotocol\.errors\.(?:StepFailed|ChildFailed)Error\b")
+"""Matches the errors by which osprotocol reports the failure of a step or child run to the workflow's code."""
 _MAX_SOURCE_LINES = 5
 
 
@@ -44,28 +51,32 @@ class _Frame(NamedTuple):
 
     @property
     def package(self) -> str | None:
-        """The frame's package; None for code that is not installed."""
-        found = _OF_PYTHON.search(self.file)
-        return installed_root(self.file) or (found[0] if found else None)
+        """The location of the frame's installed or standard package; None for code that is not installed."""
+        stdlib_match = _OF_PYTHON.search(self.file)
+        return installed_root(self.file) or (stdlib_match[0] if stdlib_match else None)
 
 
 def raised_at(traceback: str) -> CodeLine | None:
-    """Return the innermost line of user code in the root-cause exception; None if no frame was recorded.
+    """Return the innermost line of user code in the earliest exception that has one; None if there is none.
 
-    User code is code that is not installed, or that is in the same package as the called function.
+    User code is code that is not installed, or that is in the same package as the step's or workflow's function. If a
+    step calls ``httpx.get`` and that raises, the result is the step's line with the call.
     """
     chain = _chain(traceback)
     # Code that handles one step's failure may call another step. Skip the exceptions of the handled failure.
-    wrappers = [number for number, (_, error) in enumerate(chain, 1) if _WRAPPER_ERROR.match(error)]
-    chain = chain[wrappers[-1] if wrappers else 0 :] or chain
+    indexes_after_wrappers = [
+        next_index for next_index, (_, error) in enumerate(chain, 1) if _WRAPPER_ERROR.match(error)
+    ]
+    chain = chain[indexes_after_wrappers[-1] if indexes_after_wrappers else 0 :] or chain
     if not chain:
         return None
+    # The first frame of the last exception is the function that the worker called, which may be installed too.
     user_packages = (None, chain[-1][0][0].package)
     for frames, error in chain:
-        found = next((frame for frame in reversed(frames) if frame.package in user_packages), None)
-        if found is not None:
-            source = "\n".join(found.source[:_MAX_SOURCE_LINES])
-            return CodeLine(found.file, found.number, found.function, source, error)
+        user_frame = next((frame for frame in reversed(frames) if frame.package in user_packages), None)
+        if user_frame is not None:
+            source = "\n".join(user_frame.source[:_MAX_SOURCE_LINES])
+            return CodeLine(user_frame.file, user_frame.number, user_frame.function, source, error)
     return None
 
 
@@ -81,9 +92,11 @@ def _chain(traceback: str) -> list[tuple[list[_Frame], str]]:
             frames.append(_Frame(frame["file"], int(frame["number"]), frame["function"], []))
         elif not frames or not line.strip() or line.startswith("[..."):
             continue
+        # An unindented line after frames is the exception's type and message.
         elif not line.startswith(" "):
             chain.append((frames, line))
             frames = []
+        # This is source code, unless it is only the markers with which Python underlines an expression.
         elif line.startswith("    ") and not set(line) <= set(" ^~"):
             frames[-1].source.append(line[4:])
     return chain

@@ -1,4 +1,8 @@
-"""Why a run failed: the error, the step that raised it, and the line of code. Pure."""
+"""Explains why a run failed: the error, the step or child run that raised it, and the line of code. Pure.
+
+The page of a run first calls `cause_of` to find the failed operation's `Bar`, its entry in the timeline. The page then
+reads the event that ended that operation, and passes its data to `failure_of`.
+"""
 
 from __future__ import annotations
 
@@ -24,9 +28,9 @@ class Failure:
     Attributes:
         error: the error's type and message.
         bar: the step or child run that failed the run; None if the workflow's own code raised.
-        done: the number of completed steps, which a retry does not run again; 0 if it is unknown.
+        done: the number of completed steps, which a retry does not run again; 0 if the timeline is only partial.
         line: where the exception was raised, if known.
-        items: the first failed items of a fan-out.
+        items: the first failed items of a fan-out, such as `ctx.map`, as text.
     """
 
     error: str
@@ -55,8 +59,10 @@ def failure_of(run: RunSnapshot, timeline: Timeline, event_data: dict[str, Any])
     if run.status is not RunStatus.FAILED or run.error is None:
         return None
     bar = cause_of(run, timeline)
-    inner = event_data.get("error") if bar is not None and bar.kind == "child" else event_data
-    error = _error_in(inner, run.error) if run.error.type in _WRAPPER_ERRORS else run.error
+    # A wrapper error only says which operation failed, so show that operation's own error. The event of a child run has
+    # it under "error", and the data of a step's event is the error itself.
+    inner_error = event_data.get("error") if bar is not None and bar.kind == "child" else event_data
+    error = _error_in(inner_error, run.error) if run.error.type in _WRAPPER_ERRORS else run.error
     traceback = event_data.get("traceback") or run.error.traceback
     return Failure(
         error=error_line(error.type, without_run_suffix(error.message, run.id)),
@@ -68,10 +74,12 @@ def failure_of(run: RunSnapshot, timeline: Timeline, event_data: dict[str, Any])
 
 
 def _is_kept_step(bar: Bar) -> bool:
+    """Return whether a bar is a completed step that has been neither repeated nor rolled back, and is not an undo."""
     return bar.outcome == "completed" and bar.kind == "step" and bar.is_lasting
 
 
 def _error_in(data: Any, default: ErrorInfo) -> ErrorInfo:
+    """Return the error that an event's data describes; `default` if the data lacks a type or a message."""
     if isinstance(data, dict) and isinstance(data.get("type"), str) and isinstance(data.get("message"), str):
         return ErrorInfo(type=data["type"], message=data["message"])
     return default
@@ -82,5 +90,7 @@ def ended_by(run: RunSnapshot, position: str | None) -> bool:
     if run.status is not RunStatus.FAILED or run.error is None:
         return False
     details = run.error.details or {}
+    # "others" has the positions of further failures that led to the error. If the error names no position at all, any
+    # failure may have been the cause.
     causes = {details.get("position"), *details.get("others", ())} - {None}
     return not causes or position in causes

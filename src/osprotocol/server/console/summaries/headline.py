@@ -1,4 +1,9 @@
-"""The headline of a run's page: what the run is doing, who must act, since when, and what happens on expiry. Pure."""
+"""Words the headline of a run's page, such as "Waiting for 1 more approval, 3 h". Pure.
+
+The headline says what the run is doing or waiting for, since when, and what happens when a wait expires. Several states
+can apply at once, and the order of the checks in `headline` decides which of them leads. The *bars* of a `Timeline` are
+the run's operations.
+"""
 
 from __future__ import annotations
 
@@ -54,69 +59,76 @@ def headline(run: RunSnapshot, requests: Sequence[Request], timeline: Timeline, 
         return Headline(with_reason(f"Cancelled{by}", run.cancel_reason))
     if run.status.is_final:
         return Headline("")  # a failure has its own card, and the timeline shows the duration
-    more = (*_waiting_sentences(run, requests, now), *_limit_sentences(run, now))
+    wait_sentences = (*_waiting_sentences(run, requests, now), *_limit_sentences(run, now))
     if run.cancelling:
-        return _cancelling(run, more, now)
+        return _cancelling(run, wait_sentences, now)
     pause = own_pause(run)
     if pause is not None:
-        return _paused(pause, timeline, more, now)
+        return _paused(pause, timeline, wait_sentences, now)
     if run.stuck:
         return Headline(
-            "Waiting for a pause to end" if is_pause(run.stuck) else "This run is stuck", (run.stuck, *more)
+            "Waiting for a pause to end" if is_pause(run.stuck) else "This run is stuck", (run.stuck, *wait_sentences)
         )
     if run.retrying is not None:
-        failed, upcoming = failed_try(run.retrying), next_try_of(run, now)
-        return Headline(f"Retrying, {upcoming}", (failed[0].upper() + failed[1:], *more))
+        failure_text, next_try_text = failed_try(run.retrying), next_try_of(run, now)
+        return Headline(f"Retrying, {next_try_text}", (failure_text[0].upper() + failure_text[1:], *wait_sentences))
     if run.status is RunStatus.PENDING:
         return Headline(_pending(run, now))
     only_waits_for_limit = limit_waits(run) and not timeline.running_steps
     if run.status is RunStatus.AWAITING or only_waits_for_limit:
-        return Headline(more[0], more[1:]) if more else Headline("Waiting for a person")
-    return Headline(_working(run, timeline, now), more)
+        return Headline(wait_sentences[0], wait_sentences[1:]) if wait_sentences else Headline("Waiting for a person")
+    return Headline(_working(run, timeline, now), wait_sentences)
 
 
-def _cancelling(run: RunSnapshot, more: tuple[str, ...], now: datetime) -> Headline:
-    waits = (run.stuck, *more) if run.stuck else more
+def _cancelling(run: RunSnapshot, wait_sentences: tuple[str, ...], now: datetime) -> Headline:
+    details = (run.stuck, *wait_sentences) if run.stuck else wait_sentences
     if is_rolling_back(run) and run.retrying is not None:
-        waits += (f"Retrying, {next_try_of(run, now)}; {failed_try(run.retrying)}",)
+        details += (f"Retrying, {next_try_of(run, now)}; {failed_try(run.retrying)}",)
     by = f", requested by {run.cancelled_by}" if run.cancelled_by else ""
-    return Headline(with_reason(f"Cancelling{by}", run.cancel_reason), waits or ("Its cleanup is running.",))
+    return Headline(with_reason(f"Cancelling{by}", run.cancel_reason), details or ("Its cleanup is running.",))
 
 
 def _pending(run: RunSnapshot, now: datetime) -> str:
     if run.start_at is not None:
         return f"Starts {_time_until(run.start_at, now)}"
+    # "place" is the stored name of a wait for a slot under a concurrency limit.
     slot_wait = next((wait for wait in run.waiting_on if wait.kind == "place"), None)
-    what = "a worker" if slot_wait is None else awaited(slot_wait)
-    return f"Waiting for {what}, {rough(now - run.created_at)}"
+    awaited_text = "a worker" if slot_wait is None else awaited(slot_wait)
+    return f"Waiting for {awaited_text}, {rough(now - run.created_at)}"
 
 
 def _working(run: RunSnapshot, timeline: Timeline, now: datetime) -> str:
-    span = timeline.attempts[-1] if timeline.attempts else None
-    if span is not None and span.ended_at is not None:
-        return f"Waiting for attempt {run.attempt + 1}; attempt {span.name} failed: {span.reason}"
-    sleeping = any(bar.kind == "sleep" and bar.ended_at is None for bar in timeline.bars[-50:])
-    word = "Sleeping" if sleeping and run.worker is None else "Working"
-    attempt = f", attempt {run.attempt}" if run.attempt > 1 else ""
-    since = span.started_at if span is not None else run.created_at
-    steps = list(timeline.running_steps.values())
-    if steps:
-        names = listed(list(dict.fromkeys(bar.name for bar in steps)))
-        return f"Working on {names}{attempt}, {rough(now - min(bar.started_at for bar in steps))}"
-    return f"{word}{attempt}, {rough(now - since)}"
+    """Return the headline of a run in progress: between two attempts, executing steps, or sleeping."""
+    last_attempt = timeline.attempts[-1] if timeline.attempts else None
+    if last_attempt is not None and last_attempt.ended_at is not None:
+        return f"Waiting for attempt {run.attempt + 1}; attempt {last_attempt.name} failed: {last_attempt.reason}"
+    # Only the newest bars are searched, so that the cost does not grow with the length of the run.
+    is_sleeping = any(bar.kind == "sleep" and bar.ended_at is None for bar in timeline.bars[-50:])
+    activity = "Sleeping" if is_sleeping and run.worker is None else "Working"
+    attempt_suffix = f", attempt {run.attempt}" if run.attempt > 1 else ""
+    since = last_attempt.started_at if last_attempt is not None else run.created_at
+    running_steps = list(timeline.running_steps.values())
+    if running_steps:
+        names = listed(list(dict.fromkeys(bar.name for bar in running_steps)))
+        return f"Working on {names}{attempt_suffix}, {rough(now - min(bar.started_at for bar in running_steps))}"
+    return f"{activity}{attempt_suffix}, {rough(now - since)}"
 
 
-def _paused(pause: Waiting, timeline: Timeline, more: tuple[str, ...], now: datetime) -> Headline:
+def _paused(pause: Waiting, timeline: Timeline, wait_sentences: tuple[str, ...], now: datetime) -> Headline:
+    """Return the headline of a paused run. A pause is `settled` once the running steps have finished."""
     by = f" by {timeline.pause.name}" if timeline.pause is not None and timeline.pause.name else ""
-    word = "Paused" if pause.settled else "Pausing, requested"
+    state_text = "Paused" if pause.settled else "Pausing, requested"
     finishing = () if pause.settled else ("Running steps finish first, and nothing new starts.",)
-    return Headline(with_reason(f"{word}{by}, {rough(now - pause.since)}", pause.prompt), (*finishing, *more))
+    return Headline(
+        with_reason(f"{state_text}{by}, {rough(now - pause.since)}", pause.prompt), (*finishing, *wait_sentences)
+    )
 
 
 def _waiting_sentences(run: RunSnapshot, requests: Sequence[Request], now: datetime) -> tuple[str, ...]:
     """Return sentences about the awaited messages and answers. The first one states what is missing."""
     sentences: list[str] = []
     for wait in run.waiting_on:
+        # A wait with a `run_id` belongs to a child run. Those are summed up in one sentence below.
         if wait.kind == "message" and wait.run_id is None:
             sentences.append(f"Waiting for {awaited(wait)} with key {wait.key}, {rough(now - wait.since)}")
             if wait.until is not None:
@@ -138,7 +150,7 @@ def _waiting_sentences(run: RunSnapshot, requests: Sequence[Request], now: datet
 
 
 def _limit_sentences(run: RunSnapshot, now: datetime) -> list[str]:
-    """Return sentences about the limits that steps wait for."""
+    """Return sentences about the concurrency or rate limits that the run's steps wait for."""
     sentences: list[str] = []
     for wait in limit_waits(run):
         sentences.append(f"Waiting for {awaited(wait)}, {rough(now - wait.since)}")

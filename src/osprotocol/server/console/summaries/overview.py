@@ -1,4 +1,9 @@
-"""The sentences of the Today page: what needs attention, most urgent first. Pure."""
+"""Words the summary at the top of the Today page: what needs attention, most urgent first. Pure.
+
+``pages/today.py`` fills in an `Overview` and calls `sentences`. The first sentence becomes the page's heading. An
+*incident* is a current operational problem, such as a backlog (see ``_services/incidents/``). A *lane* is the runs of
+one workflow in one queue, which a `QueueHealth` describes.
+"""
 
 from __future__ import annotations
 
@@ -22,11 +27,12 @@ class Overview:
         failed: how many of them failed.
         same_cause: how many failed for the most frequent reason.
         open_requests: the number of open requests to people.
-        has_more_requests: whether that is only a lower bound.
+        has_more_requests: whether `open_requests` is only a lower bound.
         mine: how many of the open requests the current user can answer.
         oldest: when the oldest request was opened.
         working: the number of runs in progress.
-        queues: how each workflow and queue is doing.
+        incidents: the current incidents, in the order in which to mention them.
+        queues: the health of each lane.
     """
 
     workers: int = 1
@@ -45,11 +51,11 @@ class Overview:
     @property
     def is_down(self) -> bool:
         """Whether something prevents runs from starting or continuing."""
-        return not self.workers or any(one.severity == "critical" for one in self.incidents)
+        return not self.workers or any(incident.severity == "critical" for incident in self.incidents)
 
     @property
     def problems(self) -> list[Incident]:
-        """The incidents, without the limits that let their runs through as they should."""
+        """The incidents, except those that only say that runs are waiting behind a limit that works as intended."""
         return [incident for incident in self.incidents if incident.kind != "limited" or incident.severity != "info"]
 
     def of_kind(self, kind: Kind) -> list[Incident]:
@@ -60,7 +66,8 @@ class Overview:
 def sentences(overview: Overview, now: datetime) -> tuple[str, ...]:
     """Return the sentences that summarize the overview, most urgent first."""
     kinds: list[Kind] = [incident.kind for incident in overview.problems if _is_notable(incident)]
-    kinds.append("failed")  # those of the whole period can be retried
+    # Mention the failures of the whole period even without a current incident, because they can still be retried.
+    kinds.append("failed")
     lines = (
         [] if overview.workers else ["No worker is running, so no run continues. Start one with 'osp worker TARGET'."]
     )
@@ -85,40 +92,50 @@ def _healthy_limited_runs(overview: Overview) -> int:
 
 
 def _is_notable(incident: Incident) -> bool:
-    """A stray request, for example, gets a row and no sentence."""
+    """Return whether an incident gets a sentence. Minor ones, such as a stray rejected delivery, only get a row."""
     return incident.severity != "info" or incident.kind not in ("refused", "skipped", "unanswerable", "webhook")
 
 
 def _sentences_on(kind: Kind, overview: Overview) -> Iterable[str]:
-    """Sum up the incidents of one kind."""
-    own = list(filter(_is_notable, overview.of_kind(kind)))
-    runs, lanes = sum(one.count for one in own), [lane for one in own for lane in one.lanes]
+    """Yield at most one sentence that sums up the incidents of one kind."""
+    incidents = list(filter(_is_notable, overview.of_kind(kind)))
+    runs, lanes = (
+        sum(incident.count for incident in incidents),
+        [lane for incident in incidents for lane in incident.lanes],
+    )
     if kind == "retrying":
         yield f"{count(runs, 'run is', 'runs are')} retrying after an error."
     elif kind == "stopped":
         yield f"{count(runs, 'run stopped and needs', 'runs stopped and need')} a developer."
     elif kind == "backlog":
-        oldest = duration(max(one.oldest_wait_ms for one in lanes))
+        oldest = duration(max(lane.oldest_wait_ms for lane in lanes))
         yield f"{count(runs, 'run is', 'runs are')} waiting for a free worker, the oldest for {oldest}."
     elif kind == "limited":
-        yield f"{runs:,} runs of {listed(sorted({one.workflow for one in lanes}))} are waiting behind a limit."
+        yield f"{runs:,} runs of {listed(sorted({lane.workflow for lane in lanes}))} are waiting behind a limit."
     elif kind == "failed":
-        if failed := overview.failed + sum(one.deleted for one in own):
-            alike = f"{overview.same_cause:,} of them" if overview.same_cause < failed else "all"
-            reason = f", {alike} for one reason" if overview.same_cause > 1 else ""
+        # `overview.failed` counts only stored runs. The incidents also count failed runs that were deleted.
+        if failed := overview.failed + sum(incident.deleted for incident in incidents):
+            same_cause_text = f"{overview.same_cause:,} of them" if overview.same_cause < failed else "all"
+            reason = f", {same_cause_text} for one reason" if overview.same_cause > 1 else ""
             yield f"{count(failed, 'run')} failed in {overview.period}{reason}."
     elif overview.workers or kind != "no-worker":
-        more = f" (and {len(own) - 1} more like it)" if len(own) > 1 else ""
-        yield f"{own[0].summary}{more}."
+        # Other kinds bring their own sentence. If no worker is running at all, `sentences` has said so already.
+        more = f" (and {len(incidents) - 1} more like it)" if len(incidents) > 1 else ""
+        yield f"{incidents[0].summary}{more}."
 
 
 def _work_sentences(overview: Overview) -> Iterable[str]:
+    """Yield sentences on how many runs the workers are executing, and how many wait for a timer or a child run.
+
+    The second number is not measured. It is what remains of the runs in progress after subtracting those that are
+    executing, ready, retrying, or waiting for a step's limit.
+    """
     workers, queues = count(overview.workers, "worker"), overview.queues
-    if executing := min(overview.working, sum(one.executing for one in queues)):
+    if executing := min(overview.working, sum(lane.executing for lane in queues)):
         yield f"{count(executing, 'run is', 'runs are')} in progress on {workers}."
     else:
         yield f"{workers} {'is' if overview.workers == 1 else 'are'} ready."
-    accounted = executing + sum(one.ready + (one.retrying.runs if one.retrying else 0) for one in queues)
+    accounted = executing + sum(lane.ready + (lane.retrying.runs if lane.retrying else 0) for lane in queues)
     # Unlike the other runs behind a limit, those whose steps wait are in progress. Each has at least one such step.
     accounted += sum(min(lane.limited, sum(waiting.steps for waiting in lane.limited_steps)) for lane in queues)
     if overview.working > accounted:

@@ -1,4 +1,8 @@
-"""The status detail and the labels of a run, for its row in a list. Pure."""
+"""Computes what a run's row in a list shows besides its title: a short status detail, and its labels. Pure.
+
+The public functions are globals of the templates (see ``rendering.py``). `filters` are always the query parameters of
+the current list, as (name, value) pairs.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +53,7 @@ class Label(NamedTuple):
     """A label of a run, as a link.
 
     Attributes:
-        href: the list of the runs that have the label; None if it is redacted, because no run has that text.
+        href: the URL that lists the runs with this label; None if the label is redacted and so would match no run.
     """
 
     name: str
@@ -58,13 +62,14 @@ class Label(NamedTuple):
 
 
 def labels_of(run: RunSnapshot, filters: Sequence[tuple[str, str]] = ()) -> list[Label]:
-    """Return the labels of a run. Each leads to the list of runs that has these filters and the label."""
-    kept = list(filters)
-    if run.parent_id is not None and all(name != "children" for name, _ in kept):
-        kept.append(("children", "too"))  # or the list would hide this very run
+    """Return the labels of a run. Each links to the list of runs, filtered by `filters` and by that label."""
+    parameters = list(filters)
+    if run.parent_id is not None and all(name != "children" for name, _ in parameters):
+        # Lists hide child runs by default, so the link would not find this run itself.
+        parameters.append(("children", "too"))
 
     def href_of(label: str) -> str | None:
-        return None if MASK in label else f"/runs?{urlencode(list(dict.fromkeys([*kept, ('label', label)])))}"
+        return None if MASK in label else f"/runs?{urlencode(list(dict.fromkeys([*parameters, ('label', label)])))}"
 
     return [Label(name, value, href_of(f"{name}={value}")) for name, value in run.labels.items()]
 
@@ -80,14 +85,16 @@ def row_labels_of(run: RunSnapshot, filters: Sequence[tuple[str, str]]) -> list[
 
 
 def row_detail_of(run: RunSnapshot) -> RowDetail:
-    """Return why a run failed, what it requests, or why it does not continue."""
+    """Return the detail for a run's row: why it failed, what it waits for, or why it does not continue."""
     if run.damaged:
         return RowDetail(f"Damaged: {run.damaged}", is_bad=True)
     if run.status is RunStatus.FAILED:
         return RowDetail(cause_in(error_text(run)))
-    if run.error is not None:  # of its cleanup
+    # The run has not failed, so this error was raised by its cleanup.
+    if run.error is not None:
         return RowDetail(run.error.message, is_bad=True)
-    if is_rolling_back(run):  # also after a cancel, it may retry or ask
+    # A rollback may retry or ask a person even after a cancel, so this check precedes that for cancelling.
+    if is_rolling_back(run):
         return _detail_of_unfinished(run)
     if run.status.is_final or run.cancelling:
         return RowDetail(run.cancel_reason or "")
@@ -106,12 +113,14 @@ def _detail_of_unfinished(run: RunSnapshot) -> RowDetail:
 
 
 def _detail_of_waits(run: RunSnapshot) -> RowDetail:
+    """Describe the most important wait: a pause, else a request, else any other. Among equals, take the oldest."""
     requests = [wait for wait in run.waiting_on if wait.kind in _REQUEST_KINDS]
     paused = [wait for wait in run.waiting_on if wait.kind == "paused"]
-    others = [wait for wait in run.waiting_on if wait.limit is None]  # a limit opens by itself
-    first = min(paused or requests or others or run.waiting_on, key=lambda wait: wait.since)
+    # A step's wait for a limit ends without anyone's help, so it is shown only if there is no other wait.
+    not_for_limits = [wait for wait in run.waiting_on if wait.limit is None]
+    shown_wait = min(paused or requests or not_for_limits or run.waiting_on, key=lambda wait: wait.since)
     more = f" and {count(len(requests) - 1, 'other request')}" if len(requests) > 1 and not paused else ""
-    return RowDetail(_wait_text(first) + more, since=first.since, needs_person=bool(requests) and not paused)
+    return RowDetail(_wait_text(shown_wait) + more, since=shown_wait.since, needs_person=bool(requests) and not paused)
 
 
 def _wait_text(wait: Waiting) -> str:

@@ -1,4 +1,8 @@
-"""The rows of the Schedules page: which schedules need attention, and what *Run now* would do. Pure."""
+"""Computes the rows of the Schedules page: which schedules need attention, and what *Run now* would do. Pure.
+
+*Run now* triggers a schedule by hand. If an earlier run of the schedule is unfinished, the schedule's overlap policy
+applies: ``skip`` rejects the trigger, and ``cancel`` cancels the earlier run.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,7 @@ class ScheduleRow:
 
     @property
     def trouble(self) -> str | None:
-        """A word for what keeps the schedule from starting its runs; None if nothing does."""
+        """Why the schedule is not starting runs: ``overdue``, ``skipping`` or ``failing``; None if it is healthy."""
         if self.info.warning is None:
             return None
         if self.info.overdue_since is not None:
@@ -34,12 +38,12 @@ class ScheduleRow:
 
     @property
     def blocking_run(self) -> str | None:
-        """The id of the run because of which a trigger would be rejected."""
+        """The id of the unfinished run that would cause a trigger to be rejected; None if there is none."""
         return self.details.overlapped_run if self.info.overlap == "skip" else None
 
     @property
     def replaced_run(self) -> str | None:
-        """The id of the run that a trigger would cancel."""
+        """The id of the unfinished run that a trigger would cancel; None if there is none."""
         return self.details.overlapped_run if self.info.overlap == "cancel" else None
 
     @property

@@ -1,4 +1,8 @@
-"""The rows of the Workers page: their order, each worker's code version, and what uses its capacity. Pure."""
+"""Computes the rows of the Workers page: their order, each worker's code, and what uses its capacity. Pure.
+
+A *source version* is a digest of a workflow's code. Comparing source versions shows which workers run other code than
+the newest worker, for example during a deploy.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,8 @@ class WorkerRow:
     """A worker as the console shows it.
 
     Attributes:
-        differing: the workflows for which the newest running worker that has them has other code.
+        differing: the workflows whose code on this worker differs from that on the newest running worker that has
+            them; empty if this worker is not running.
     """
 
     info: WorkerInfo
@@ -45,19 +50,23 @@ class WorkerRow:
     @property
     def code(self) -> str | None:
         """A short digest that is equal for workers with the same workflows and code; None if the code is unknown."""
-        editions = sorted((name, one.source_version) for name, one in self.details.definition_by_workflow.items())
-        if not any(source_version for _, source_version in editions):
+        source_versions = sorted(
+            (name, definition.source_version) for name, definition in self.details.definition_by_workflow.items()
+        )
+        if not any(source_version for _, source_version in source_versions):
             return None
-        return short_digest(digest(encode(editions).encode()))
+        return short_digest(digest(encode(source_versions).encode()))
 
     @property
     def versions(self) -> list[str]:
         """The versions that the worker's workflows declare, each once."""
-        return sorted({one.version for one in self.details.definition_by_workflow.values() if one.version})
+        return sorted(
+            {definition.version for definition in self.details.definition_by_workflow.values() if definition.version}
+        )
 
     @property
     def busy_pools(self) -> dict[str, Usage]:
-        """The threads and processes that are in use, by these words. They can run out while slots are free."""
+        """The usage of the pools ``threads`` and ``processes``, if in use. A pool can be full while slots are free."""
         capacity = self.details.capacity
         if capacity is None:
             return {}
@@ -71,29 +80,33 @@ class WorkerRow:
 
 
 def short_digest(text: str) -> str:
-    """Return as much of a digest as a person needs to tell two apart."""
+    """Return the first characters of a digest, which are enough for a person to distinguish two digests."""
     return text[:_DIGEST_CHARACTERS]
 
 
 def worker_rows(workers: Sequence[tuple[WorkerInfo, WorkerDetails]]) -> list[WorkerRow]:
-    """Return the rows of workers that are given newest first, in the same order."""
-    newest_edition_by_workflow: dict[str, str] = {}
+    """Return a row for each worker, in the same order. `workers` must be sorted newest first."""
+    newest_version_by_workflow: dict[str, str] = {}
     for info, details in workers:
         if info.status == "alive":
             for name, definition in details.definition_by_workflow.items():
-                newest_edition_by_workflow.setdefault(name, definition.source_version)
+                newest_version_by_workflow.setdefault(name, definition.source_version)
     return [
-        WorkerRow(info, details, _differing(info, details, newest_edition_by_workflow)) for info, details in workers
+        WorkerRow(info, details, _differing(info, details, newest_version_by_workflow)) for info, details in workers
     ]
 
 
-def _differing(info: WorkerInfo, details: WorkerDetails, newest: Mapping[str, str]) -> tuple[str, ...]:
+def _differing(
+    info: WorkerInfo, details: WorkerDetails, newest_version_by_workflow: Mapping[str, str]
+) -> tuple[str, ...]:
     if info.status != "alive":
         return ()
     definitions = sorted(details.definition_by_workflow.items())
-    return tuple(name for name, definition in definitions if definition.source_version != newest[name])
+    return tuple(
+        name for name, definition in definitions if definition.source_version != newest_version_by_workflow[name]
+    )
 
 
 def by_urgency(rows: Sequence[WorkerRow]) -> list[WorkerRow]:
-    """Return workers with a problem first, then those that have died, then the others, each group by name."""
+    """Sort workers: first those with a problem, then those that are not running, then the rest, each by name."""
     return sorted(rows, key=lambda row: (row.info.problem is None, row.is_running, row.info.name))

@@ -1,1 +1,1 @@
-"""A run's events as a timeline, and its geometry on the page."""
+"""Builds the timeline of a run from its events, and lays it out for the run's page."""

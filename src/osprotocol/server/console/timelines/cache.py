@@ -1,6 +1,8 @@
 """A cache of the timelines of recently viewed runs, so that a page reads only new events.
 
-Reading ten thousand events takes half a second, and the page of an active run is rendered again after each event.
+Reading ten thousand events takes half a second, and the page of an active run is rendered again after each event. A
+`Timeline` remembers the number of its last event, and is extended in place. It has a *bar* for each operation, so the
+number of bars measures its size. The server has one cache for all users, which ``pages/run.py`` reads.
 """
 
 from __future__ import annotations
@@ -32,7 +34,7 @@ class TimelineCache:
         fully: bool = False,
         workflows: frozenset[str] | None = None,
     ) -> Timeline:
-        """Return the up-to-date timeline of a run's chapter.
+        """Return the up-to-date timeline of a run's chapter. The object is shared, so callers must not change it.
 
         Args:
             engine: the engine to read the events from.
@@ -42,17 +44,22 @@ class TimelineCache:
             fully: whether `engine` redacts fully, as it does for viewers.
             workflows: the workflows whose child runs `engine` includes; None for all.
         """
+        # `fully` and `workflows` are in the key so that no user gets a timeline that was read with other permissions.
         key = run_id, created_at, fully, workflows
         timeline = self._timeline_by_key.get(key)
+        # If the cached timeline ends before this chapter, start again instead of reading the events in between.
         if timeline is None or timeline.event < after:
             timeline = self._timeline_by_key[key] = Timeline(after)
         self._timeline_by_key.move_to_end(key)
+        # A head is an event without its values, such as a step's result, which a timeline does not need.
         while heads := await engine.read_heads(run_id, timeline.event, _EVENTS_PER_READ):
             timeline.feed(heads)
             if len(heads) < _EVENTS_PER_READ:
                 break
+        # Evict the least recently used timelines. The last timeline stays, however many bars it has.
         while len(self._timeline_by_key) > _MAX_TIMELINES or (
-            len(self._timeline_by_key) > 1 and sum(len(one.bars) for one in self._timeline_by_key.values()) > _MAX_BARS
+            len(self._timeline_by_key) > 1
+            and sum(len(cached.bars) for cached in self._timeline_by_key.values()) > _MAX_BARS
         ):
             self._timeline_by_key.popitem(last=False)
         return timeline

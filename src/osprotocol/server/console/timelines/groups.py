@@ -1,6 +1,9 @@
-"""Selects the rows of a timeline. Pure.
+"""Selects which rows the timeline of a run shows, so that thousands of operations fit on a page. Pure.
 
-Many operations with the same name collapse into a group. Its failed and awaiting members stay visible.
+A `Bar` (see ``timeline.py``) is one operation or request of the run. Many bars with the same name collapse into a
+`Group`, and a long timeline shows only its newest *entries*, which are single bars and groups. *Urgent* bars, which
+have failed or await a person, stay visible in both cases, up to a limit. A bar is *superseded* if a later attempt of
+the run repeats it. `entries` is the function that pages call.
 """
 
 from __future__ import annotations
@@ -22,19 +25,21 @@ MEMBERS = 20
 ENTRIES = 100
 """The default number of rows and groups in a timeline."""
 MAX_ROWS = 5_000
+"""The most rows of a timeline or of a group, however many the user requests."""
 _URGENT = ("failed", "awaiting")
 _RANK_BY_STATE = {"in-progress": -2, "pending": -1}
+"""The sort order of members that started a run. All other states have rank 0, and so come last."""
 
 
 @dataclass(frozen=True, slots=True)
 class ViewOptions:
-    """The user's view options for a timeline.
+    """The user's view options for a timeline, from the page's URL.
 
     Attributes:
         only: ``failed`` for failures only, ``all`` for one row per operation, or "" for the grouped view.
         group: the key of the expanded group; "" if there is none.
-        rows: the number of rows of that group, or else of the timeline, if it exceeds the default.
-        selected: the bar that always gets a row.
+        rows: how many rows to show of the expanded group or, without one, of the timeline. It only raises the default.
+        selected: the bar that the user has selected, which always gets a row.
     """
 
     only: str = ""
@@ -49,10 +54,9 @@ class Group:
 
     Attributes:
         bars: all members, in start order.
-        shown: the members that have a row. Failed and awaiting ones come first, and among those, the ones that a later
-        attempt repeats come last.
-        counts: the number of members by state, excluding those that a later attempt repeats.
-        is_open: whether the group is expanded to also show members that need no attention.
+        shown: the members that have a row. Urgent members come first, with the superseded ones last among them.
+        counts: the number of members by state, excluding superseded members.
+        is_open: whether the group is expanded, and so also shows members that are not urgent.
     """
 
     bars: list[Bar]
@@ -80,13 +84,13 @@ class Group:
 
     @property
     def limited(self) -> Bar | None:
-        """A member that waits for a limit, or else the last that did; None if none did."""
+        """The last member that is waiting for a limit, or else the last that has waited; None if none has waited."""
         waited = [bar for bar in self.bars if bar.limit_waits]
         return max(reversed(waited), key=lambda bar: bar.is_queued, default=None)
 
     @property
     def activities(self) -> dict[str, int]:
-        """As `counts`, by activity and the most urgent first."""
+        """The number of members by `Bar.activity`, which is finer than the state in `counts`; the most urgent first."""
         return count_activities(bar.activity for bar in self.bars if not bar.is_superseded)
 
 
@@ -110,24 +114,34 @@ def entries(bars: Sequence[Bar], view: ViewOptions) -> tuple[list[Bar | Group], 
             all_entries += members if len(members) <= MAX_UNGROUPED else [_group(members, view)]
         all_entries.sort(key=_started_at)
     default_limit = MAX_ROWS if view.only == "all" else ENTRIES
+    # While a group is expanded, `view.rows` applies to that group instead of the timeline.
     return _newest(all_entries, min(max(default_limit, 0 if view.group else view.rows), MAX_ROWS), view)
 
 
 def _branch_key(position: str | None) -> str:
-    """Return the key of an operation's branch. All branches of one gather or map share a key."""
+    """Return the key of an operation's branch. All branches of one gather or map share a key.
+
+    The numbers of a position alternate between operations and branches, and the key keeps only the enclosing
+    operations. ``3.1.1`` and ``3.2.1`` both have the key ``3``, and the top level has "".
+    """
     return "" if position is None or "." not in position else ".".join(position.split(".")[:-1:2])
 
 
 def _items(bars: Sequence[Bar]) -> dict[Bar, str]:
-    """Name the item of each bar, if the bars are in different branches of one gather or map."""
-    # The branches of a host are hashes, and a saga that a later attempt repeats gets another branch.
+    """Return a caption such as "item 3" for each bar, if the bars are in different branches of one gather or map.
+
+    Return nothing if the branch numbers do not identify items, as when they vary at two levels of nested maps.
+    """
+    # Branch numbers say nothing about items inside `ctx.host`, where they are hashes, or in a saga that a later attempt
+    # repeats, which gets another branch.
     if any(bar.position is None or host_of(bar.position) or bar.is_superseded or bar.is_undo for bar in bars):
         return {}
-    branches = [numbers_of(bar.position or "")[1::2] for bar in bars]
-    levels = [level for level in zip(*branches, strict=False) if len(set(level)) > 1]
-    if len(levels) != 1:
+    branch_numbers = [numbers_of(bar.position or "")[1::2] for bar in bars]
+    varying_levels = [level for level in zip(*branch_numbers, strict=False) if len(set(level)) > 1]
+    if len(varying_levels) != 1:
         return {}
-    return {bar: item_text([branch - 1], {}) for bar, branch in zip(bars, levels[0], strict=True)}
+    # Branches count from 1, and the indexes of items from 0.
+    return {bar: item_text([branch - 1], {}) for bar, branch in zip(bars, varying_levels[0], strict=True)}
 
 
 def _started_at(entry: Bar | Group) -> datetime:
@@ -135,22 +149,24 @@ def _started_at(entry: Bar | Group) -> datetime:
 
 
 def _group(bars: list[Bar], view: ViewOptions) -> Group:
+    """Collapse bars into a group. It is expanded if the user requested that, or if the selected bar would be hidden."""
     urgent, others = _by_urgency(bars)
     shown, selected = urgent[:MEMBERS], view.selected
-    if any(bar.run and bar.title for bar in bars):  # a few titles say more than the name of their workflow
+    # Child runs with titles get a few rows even when collapsed, because titles say more than the workflow's name.
+    if any(bar.run and bar.title for bar in bars):
         shown += others[:MAX_UNGROUPED]
-    is_hidden = selected is not None and selected not in shown and selected in bars
-    is_open = is_hidden or view.group == bars[0].key
+    is_selection_hidden = selected is not None and selected not in shown and selected in bars
+    is_open = is_selection_hidden or view.group == bars[0].key
     if is_open:
         limit = min(max(len(shown) + MEMBERS, view.rows if view.group == bars[0].key else 0), MAX_ROWS)
         shown = [*urgent, *others][:limit]
-        shown += [selected] if selected is not None and is_hidden and selected not in shown else []
+        shown += [selected] if selected is not None and is_selection_hidden and selected not in shown else []
     counts = Counter(bar.state for bar in bars if not bar.is_superseded)
     return Group(bars, shown, counts, is_open)
 
 
 def _by_urgency(bars: list[Bar]) -> tuple[list[Bar], list[Bar]]:
-    """Return the failed and awaiting members, and the others. Of those, running and then queued runs come first."""
+    """Split the members into urgent ones and others. Among the others, running and then pending runs come first."""
     urgent = [bar for bar in bars if bar.state in _URGENT]
     urgent.sort(key=lambda bar: bar.is_superseded)
     others = [bar for bar in bars if bar.state not in _URGENT]
@@ -159,11 +175,15 @@ def _by_urgency(bars: list[Bar]) -> tuple[list[Bar], list[Bar]]:
 
 
 def _newest(all_entries: list[Bar | Group], limit: int, view: ViewOptions) -> tuple[list[Bar | Group], int]:
-    """Return the last entries plus earlier ones that are urgent, selected or expanded, and the number omitted."""
+    """Return the last `limit` entries, preceded by earlier ones that must stay visible, and the number omitted.
+
+    Those are the selected bar, expanded groups, and the last `MEMBERS` urgent entries.
+    """
     earlier = all_entries[:-limit]
-    urgent = {id(one) for one in [one for one in earlier if _is_urgent(one)][-MEMBERS:]}
-    kept = [one for one in earlier if id(one) in urgent or one is view.selected or _is_open(one)]
-    return [*kept, *all_entries[-limit:]], len(earlier) - len(kept)
+    # A group holds lists and cannot be hashed, so the set holds identities.
+    urgent_ids = {id(entry) for entry in [entry for entry in earlier if _is_urgent(entry)][-MEMBERS:]}
+    kept_earlier = [entry for entry in earlier if id(entry) in urgent_ids or entry is view.selected or _is_open(entry)]
+    return [*kept_earlier, *all_entries[-limit:]], len(earlier) - len(kept_earlier)
 
 
 def _is_open(entry: Bar | Group) -> bool:
