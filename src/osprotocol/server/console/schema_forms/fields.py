@@ -236,7 +236,7 @@ class Form:
         """Return the entries with one row added or removed; None if `edit` is not a valid edit of a list.
 
         Args:
-            edit: the pressed button's value: ``add:NAME`` with the name of a list, or ``remove:NAME`` with that of a row.
+            edit: the pressed button's value: ``add:NAME`` for a list, or ``remove:NAME`` for a row.
         """
         action, _, name = edit.partition(":")
         row = ""

@@ -3,7 +3,7 @@
 A `Bar` (see ``timeline.py``) is one operation or request of the run. Many bars with the same name collapse into a
 `Group`, and a long timeline shows only its newest *entries*, which are single bars and groups. *Urgent* bars, which
 have failed or await a person, stay visible in both cases, up to a limit. A bar is *superseded* if a later attempt of
-the run repeats it. `entries` is the function that pages call.
+the run repeats it. ``waterfall.py`` calls `entries` and lays out the result.
 """
 
 from __future__ import annotations
@@ -128,7 +128,7 @@ def _branch_key(position: str | None) -> str:
 
 
 def _items(bars: Sequence[Bar]) -> dict[Bar, str]:
-    """Return a caption such as "item 3" for each bar, if the bars are in different branches of one gather or map.
+    """Return a caption such as ``item [3]`` for each bar, if the bars are in different branches of one fan-out.
 
     Return nothing if the branch numbers do not identify items, as when they vary at two levels of nested maps.
     """
