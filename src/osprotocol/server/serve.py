@@ -1,4 +1,9 @@
-"""`Server`: the application on a TCP port, in the caller's event loop, until it is told to stop."""
+"""Runs the server on a TCP port, inside the caller's event loop.
+
+`osp serve` enters the context manager `serving`. That checks the settings, opens the port, starts uvicorn, and then
+starts the background jobs that send webhooks and notifications and receive votes from Slack. On exit, the jobs stop
+first, then the live streams, and then uvicorn.
+"""
 
 from __future__ import annotations
 
@@ -36,12 +41,16 @@ if TYPE_CHECKING:
     from osprotocol._services.services import Services
 
 _GRACE_S = 5
+"""The longest time that requests in progress may take to finish at shutdown."""
 _TURNS = 4
-"""Of the event loop, from taking a connection until it is known; one or two are needed."""
+"""How many event loop iterations to allow between accepting a connection and uvicorn's registering it. One or two are
+needed."""
 _KEEP_ALIVE_S = 30
 _HEADER_BYTES = 65_536
 _TICKS_PER_S = 10
+"""How often per second uvicorn calls `on_tick`."""
 _EVERYWHERE = ("0.0.0.0", "::", "")
+"""The hosts that mean "listen on all interfaces"."""
 
 _log = logging.getLogger("osprotocol.server")
 
@@ -53,13 +62,18 @@ class CannotListenError(EngineError):
 
 
 class _Server(uvicorn.Server):
-    """uvicorn without its handling of signals: those belong to the program."""
+    """A uvicorn server that reports when it is ready, aborts timed-out connections, and installs no signal handlers.
+
+    Attributes:
+        ready: set once the server accepts connections.
+    """
 
     def __init__(self, config: uvicorn.Config, connections: Connections) -> None:
         super().__init__(config)
         self.ready = asyncio.Event()
         self._all = connections
         self._acceptors: list[asyncio.Task[None]] = []
+        """On Windows' proactor loop, the tasks that accept connections; otherwise empty."""
 
     async def on_tick(self, counter: int) -> bool:
         if counter % _TICKS_PER_S == 0:
@@ -68,9 +82,16 @@ class _Server(uvicorn.Server):
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         if sockets and proactor.is_proactor():
+            # asyncio's own server breaks on this loop if a client resets its connection (see `http/proactor.py`). So
+            # give uvicorn no sockets, and accept connections here, passing the arguments that uvicorn passes to its
+            # protocol.
             await super().startup([])
-            shared = {"config": self.config, "server_state": self.server_state, "app_state": self.lifespan.state}
-            new_protocol = partial(self._all.protocol, **shared)
+            protocol_arguments = {
+                "config": self.config,
+                "server_state": self.server_state,
+                "app_state": self.lifespan.state,
+            }
+            new_protocol = partial(self._all.protocol, **protocol_arguments)
             self._acceptors = [start_task(proactor.accept_forever(listening, new_protocol)) for listening in sockets]
         else:
             await super().startup(sockets)
@@ -83,14 +104,16 @@ class _Server(uvicorn.Server):
 
     @contextmanager
     def capture_signals(self) -> Iterator[None]:
+        """Install no signal handlers, unlike uvicorn, because signals belong to the program that runs the server."""
         yield
 
 
 async def stop_accepting(servers: Sequence[asyncio.Server]) -> None:
-    """Take no further connection, and wait until uvicorn knows those that were taken.
+    """Stop accepting connections, and wait until uvicorn has registered those that were already accepted.
 
-    asyncio loses a connection, and leaves it open, if its server closes between taking it and looking at it; and who
-    comes after uvicorn has asked all to end would be waited for.
+    Call this before uvicorn's shutdown. If an asyncio server closes between accepting a connection and setting it up,
+    the connection leaks. And a connection that registers after uvicorn has asked all connections to close would delay
+    the shutdown.
     """
     loop = asyncio.get_running_loop()
     for server in servers:
@@ -101,25 +124,25 @@ async def stop_accepting(servers: Sequence[asyncio.Server]) -> None:
 
 
 def listen(host: str, port: int) -> socket.socket:
-    """A socket that listens there.
+    """Return a non-blocking socket that listens on a host and port.
 
     Raises:
-        CannotListenError: the port is in use, or the address is not one of this machine's.
+        CannotListenError: the port is in use or not allowed, or the address is not one of this machine's.
     """
     try:
-        found = socket.getaddrinfo(host.strip("[]"), port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
-        family, _, _, _, address = found[0]
-        # With its protocol named, asyncio turns Nagle's algorithm off, which holds answers back for 40 ms.
-        made = socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)
+        addresses = socket.getaddrinfo(host.strip("[]"), port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
+        family, _, _, _, address = addresses[0]
+        # asyncio turns off Nagle's algorithm only if the protocol is explicitly TCP. It would delay responses by 40 ms.
+        listener = socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)
         try:
-            made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, system.NEEDS_REUSEADDR)
-            made.bind(address)
-            made.listen()
-            made.setblocking(False)
+            listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, system.NEEDS_REUSEADDR)
+            listener.bind(address)
+            listener.listen()
+            listener.setblocking(False)
         except BaseException:
-            made.close()
+            listener.close()
             raise
-        return made
+        return listener
     except OSError as error:
         detail = f"cannot listen there ({error.strerror or error})"
         if error.errno == errno.EADDRINUSE:
@@ -131,33 +154,35 @@ def listen(host: str, port: int) -> socket.socket:
 
 @asynccontextmanager
 async def serving(client: Client, books: Services, settings: ServerSettings) -> AsyncIterator[ServerSettings]:
-    """Serve while the block lasts; gives the settings with the port that was taken.
+    """Serve for the duration of the block, and yield the settings with the port that is actually in use.
 
-    Leaving it ends the live streams, lets other requests finish for a grace time and closes the port. The client stays
-    open. `books` are the services of its database.
+    Leaving the block ends the live streams, gives other requests a grace period to finish, and closes the port. The
+    client stays open. `books` are the services of the client's database, such as users and tokens.
 
     Raises:
         CannotListenError: the port is in use.
-        InvalidOptionError: it would not be safe, for example because nobody could sign in; see `check_start`.
+        InvalidOptionError: the settings are invalid or unsafe, for example because nobody could sign in; see
+            `check_start`.
     """
-    services, database, file = books, books.database, books.database.path
-    for told in await check_start(settings, services, [] if file is None else [file]):
-        _log.warning("%s", told)
-    taken = listen(settings.host, settings.port)
-    settings = replace(settings, port=taken.getsockname()[1])
-    if settings.host.strip("[]") in _EVERYWHERE:  # what `address_of` tells has to be answered
-        mine = f"{socket.gethostname()}:{settings.port}"
-        settings = replace(settings, allow_hosts=(*settings.allow_hosts, mine))
+    services, database, database_path = books, books.database, books.database.path
+    for warning in await check_start(settings, services, [] if database_path is None else [database_path]):
+        _log.warning("%s", warning)
+    listener = listen(settings.host, settings.port)
+    settings = replace(settings, port=listener.getsockname()[1])
+    if settings.host.strip("[]") in _EVERYWHERE:  # `address_of` advertises this host name, so allow it
+        own_host = f"{socket.gethostname()}:{settings.port}"
+        settings = replace(settings, allow_hosts=(*settings.allow_hosts, own_host))
     app = create_app(client, services, settings)
+    # Streams beyond the default limit get extra connections, so that they take no room from requests.
     connections = Connections(max_connections(settings.streams - ServerSettings().streams))
     config = uvicorn.Config(
         app,
         http=cast("type[asyncio.Protocol]", connections.protocol),
-        backlog=connections.table.capacity // 2,  # asyncio may accept them all before one is looked at
+        backlog=connections.table.capacity // 2,  # asyncio may accept a whole backlog at once
         lifespan="on",
         ws="none",
         log_config=None,
-        access_log=False,  # it would have query strings; the guard writes one without
+        access_log=False,  # it would log query strings; `http/middleware.py` logs without them
         proxy_headers=False,
         server_header=False,
         timeout_keep_alive=_KEEP_ALIVE_S,
@@ -165,17 +190,18 @@ async def serving(client: Client, books: Services, settings: ServerSettings) -> 
         h11_max_incomplete_event_size=_HEADER_BYTES,
     )
     logging.getLogger("uvicorn").setLevel(logging.WARNING)
-    counted = [logging.getLogger(name) for name in ("asyncio", "uvicorn.error")]
-    for logger in counted:
+    filtered_loggers = [logging.getLogger(name) for name in ("asyncio", "uvicorn.error")]
+    for logger in filtered_loggers:
         logger.addFilter(connections.log)
     server = _Server(config, connections)
-    running = start_task(server.serve(sockets=[taken]))
+    server_task = start_task(server.serve(sockets=[listener]))
     try:
-        waiting = start_task(server.ready.wait())
-        await asyncio.wait((waiting, running), return_when=asyncio.FIRST_COMPLETED)
-        waiting.cancel()
-        if running.done():
-            running.result()
+        ready_task = start_task(server.ready.wait())
+        await asyncio.wait((ready_task, server_task), return_when=asyncio.FIRST_COMPLETED)
+        ready_task.cancel()
+        if server_task.done():
+            # uvicorn has ended before it was ready, so raise its error.
+            server_task.result()
         address = address_of(settings)
         await make_known(services, address)
         channels = app.state.channels
@@ -195,23 +221,27 @@ async def serving(client: Client, books: Services, settings: ServerSettings) -> 
         ):
             yield settings
     finally:
-        # First the streams: they would keep their connections, and the server waiting for them, open.
+        # End the streams first, because uvicorn would wait for their connections to close.
         await app.state.shared.hub.close()
         server.should_exit = True
-        await asyncio.gather(running, return_exceptions=True)
-        taken.close()
-        for logger in counted:
+        await asyncio.gather(server_task, return_exceptions=True)
+        listener.close()
+        for logger in filtered_loggers:
             logger.removeFilter(connections.log)
 
 
 async def make_known(books: Services, address: str) -> None:
-    """Keep where the server is reached, for sign-in links and for the services that steps call."""
+    """Store the server's URL, and create the secret for callback URLs unless it exists.
+
+    Other processes read these settings to build sign-in links, and the callback URLs that steps give to external
+    services.
+    """
     await books.settings.set(ADDRESS_SETTING, address)
     await books.settings.set(SECRET_SETTING, books.database.ids.secret(), only_new=True)
 
 
 def address_of(settings: ServerSettings) -> str:
-    """What a person types into a browser."""
+    """Return the server's base URL for a browser: the public URL if one is set, and otherwise its host and port."""
     if settings.public_url is not None:
         return settings.public_url.rstrip("/")
     host = settings.host.strip("[]")

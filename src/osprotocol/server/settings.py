@@ -1,4 +1,8 @@
-"""What a server can be told."""
+"""The configuration of a server, as immutable records.
+
+`cli/commands/serve.py` builds `ServerSettings` from the options and environment of ``osp serve``. The records validate
+nothing; `start_checks.py` does that before the server listens.
+"""
 
 from __future__ import annotations
 
@@ -17,10 +21,10 @@ class ProviderSettings:
     """The OpenID Connect provider at which people sign in.
 
     Attributes:
-        issuer: its address, as its own metadata names it.
-        client: the id that the provider gave this server.
-        secret: the secret that goes with it.
-        groups: the claim that lists a person's groups.
+        issuer: the provider's URL, as its discovery document gives it.
+        client: the client id that the provider issued for this server.
+        secret: the client secret.
+        groups: the name of the claim that lists a person's groups.
     """
 
     issuer: str
@@ -31,12 +35,12 @@ class ProviderSettings:
 
 @dataclass(frozen=True, slots=True)
 class ProxySettings:
-    """A reverse proxy that signs people in and names them in a header.
+    """A reverse proxy that authenticates people and passes their names in a header.
 
     Attributes:
-        user: the header with the person's name.
-        groups: the header with the person's groups; None if there is none.
-        sources: addresses or networks of the proxy. From anywhere else the headers are ignored.
+        user: the name of the header with the person's name.
+        groups: the name of the header with the person's groups; None if the proxy sends no groups.
+        sources: the proxy's addresses or networks. The headers are ignored in requests from anywhere else.
     """
 
     user: str
@@ -46,12 +50,13 @@ class ProxySettings:
 
 @dataclass(frozen=True, slots=True)
 class ChannelSettings:
-    """A way to notify people.
+    """A channel through which the server notifies people, such as a mail server or a chat service.
 
     Attributes:
-        name: by which people choose it.
-        url: ``smtp:``, ``smtps:`` or what Apprise knows. It has secrets, and may have ``{to}`` and ``{link}`` in it.
-        source: the environment variable that it came from.
+        name: the name by which people choose the channel.
+        url: an ``smtp:`` or ``smtps:`` URL, or a URL of the library Apprise. It contains secrets, and may contain the
+            placeholders ``{to}`` and ``{link}``.
+        source: the environment variable that configured the channel.
     """
 
     name: str
@@ -60,7 +65,11 @@ class ChannelSettings:
 
     @property
     def kind(self) -> Kind:
-        """What people enter as their address."""
+        """The kind of address that people enter for this channel.
+
+        ``mail`` is an email address, and ``address`` is a text that replaces ``{to}`` in the URL. With ``fixed``, the
+        URL already names the recipient.
+        """
         if self.url.partition(":")[0].lower() in ("smtp", "smtps"):
             return "mail"
         return "address" if "{to}" in self.url else "fixed"
@@ -68,12 +77,14 @@ class ChannelSettings:
 
 @dataclass(frozen=True, slots=True)
 class SlackSettings:
-    """The app in Slack that notifies people and takes their votes. It is a channel, too.
+    """The Slack app that notifies people and receives their votes.
+
+    The app is also a channel, so it has the `name`, `kind` and `source` of `ChannelSettings`.
 
     Attributes:
-        bot: the token with which it sends messages.
-        app: the token with which it learns what people press.
-        url: of Slack's API.
+        bot: the bot token, with which the app sends messages.
+        app: the app-level token, with which the app receives button clicks.
+        url: the base URL of Slack's API.
     """
 
     bot: str = field(repr=False)
@@ -86,21 +97,24 @@ class SlackSettings:
 
 @dataclass(frozen=True, slots=True)
 class ServerSettings:
-    """How a server behaves. Every field has an option of ``osp serve``.
+    """The configuration of a server. ``osp serve`` sets the fields from its options and its environment.
 
     Attributes:
-        host: address to listen on; anything but loopback needs users.
-        port: TCP port; 0 takes a free one.
-        public_url: what browsers use when a reverse proxy stands in front, for example ``https://runs.example.org``.
-        allow_self_approval: whether a person may vote on a run that the same person started.
-        allow_hosts: further values of the Host header that are answered.
-        streams_per_person, streams: how many live streams may be open.
-        provider: where people sign in with the account of their company.
-        proxy: what signs people in before they reach this server.
-        channels: over which people are notified.
-        group_roles: pairs of a role and the group that has it; None is everybody whom the provider or proxy names.
-        outgoing_proxy: through which the server calls other systems.
-        proxy_from: addresses or networks, besides loopback, whose ``X-Forwarded-For`` names the client.
+        host: the address to listen on. Any address but loopback requires that someone can sign in.
+        port: the TCP port; 0 picks a free port.
+        public_url: the URL that browsers use if the server is behind a reverse proxy, such as
+            ``https://runs.example.org``.
+        allow_self_approval: whether people may vote on runs that they started themselves.
+        allow_hosts: additional values of the Host header that the server accepts.
+        streams_per_person: how many live streams (server-sent events) each user may have open.
+        streams: how many live streams may be open in total.
+        provider: the OpenID Connect provider for single sign-on, if any.
+        proxy: the reverse proxy that authenticates people, if any. It cannot be combined with `provider`.
+        channels: the channels through which people are notified.
+        group_roles: (role, group) pairs that give a role to the members of a group. The group None stands for everyone
+            whom the provider or proxy authenticates.
+        outgoing_proxy: the HTTP proxy for the server's own requests to other systems, if any.
+        proxy_from: the addresses or networks, besides loopback, whose ``X-Forwarded-For`` header is trusted.
     """
 
     host: str = "127.0.0.1"
@@ -124,10 +138,18 @@ class ServerSettings:
 
     @property
     def public_port(self) -> int | None:
-        """The port of an ``http`` public URL. Servers behind one proxy name their cookies after it."""
+        """The port of the public URL, 80 if it names none; None without a public URL.
+
+        Only meaningful for ``http``, where cookie names include the port, because browsers share cookies among all
+        ports of a host.
+        """
         return None if self.public_url is None else urlsplit(self.public_url).port or 80
 
     @property
     def cookie_suffix(self) -> str:
-        """Keeps the cookies of servers on one host apart. Their paths cannot: ``__Host-`` requires ``Path=/``."""
+        """A suffix for cookie names that is derived from `prefix`; empty without a prefix.
+
+        It separates the cookies of servers under different paths of one host. The cookies' own paths cannot do that,
+        because ``__Host-`` cookies require ``Path=/``.
+        """
         return self.prefix and f"_{hashlib.sha256(self.prefix.encode()).hexdigest()[:8]}"

@@ -1,4 +1,9 @@
-"""Signatures of webhooks: whether what came in is from the service that knows the secret, and those of our own."""
+"""Verifies the HMAC signatures of incoming webhooks, and signs outgoing webhooks.
+
+A *scheme* is a sender's way of signing with a shared secret: Standard Webhooks (also used by Svix), Stripe or GitHub.
+`routes/receivers.py` calls `check_signature` with the scheme of its receiver. `outbound/webhooks.py` calls `sign`,
+which always uses Standard Webhooks.
+"""
 
 from __future__ import annotations
 
@@ -13,30 +18,34 @@ from osprotocol._values.json import decode_or, digest
 from osprotocol.errors import InvalidOptionError, InvalidSignatureError
 
 _TOLERANCE_S = 300
-"""How old, or how far ahead, a signature with a time may be."""
+"""How far a signed timestamp may differ from the server's clock, in either direction."""
 _NEVER = -(10**12)
+"""Stands for a missing or malformed timestamp. It lies so far in the past that the tolerance check rejects it."""
 
 
 def _standard(secret: str, headers: Mapping[str, str], body: bytes) -> tuple[str, int]:
-    """Standard Webhooks: id, time and body are signed. Svix has its own names for the headers."""
+    """Verify a Standard Webhooks signature of the id, timestamp and body. Svix uses other header names."""
     prefix = "webhook" if "webhook-signature" in headers else "svix"
-    told, at, given = (headers.get(f"{prefix}-{name}", "") for name in ("id", "timestamp", "signature"))
-    _match((sign(secret, told, at, body),), given.split())
-    return told or digest(body), _seconds(at)
+    delivery_id, timestamp, signatures = (
+        headers.get(f"{prefix}-{name}", "") for name in ("id", "timestamp", "signature")
+    )
+    _match((sign(secret, delivery_id, timestamp, body),), signatures.split())
+    return delivery_id or digest(body), _seconds(timestamp)
 
 
 def _stripe(secret: str, headers: Mapping[str, str], body: bytes) -> tuple[str, int]:
-    """Stripe: time and body are signed; the event names itself."""
+    """Verify a Stripe signature of the timestamp and body. The delivery's id is the event's ``id`` in the body."""
+    # The header has the form "t=TIMESTAMP,v1=SIGNATURE", possibly with several v1 entries.
     parts = [part.partition("=") for part in headers.get("stripe-signature", "").split(",")]
-    at = next((value for name, _, value in parts if name.strip() == "t"), "")
-    expected = hmac.new(secret.encode(), f"{at}.".encode() + body, hashlib.sha256).hexdigest()
+    timestamp = next((value for name, _, value in parts if name.strip() == "t"), "")
+    expected = hmac.new(secret.encode(), f"{timestamp}.".encode() + body, hashlib.sha256).hexdigest()
     _match((expected,), [value for name, _, value in parts if name.strip() == "v1"])
     event = decode_or(as_utf8(body).decode("utf-8", "replace"), dict, {})
-    return str(event.get("id") or digest(body)), _seconds(at)
+    return str(event.get("id") or digest(body)), _seconds(timestamp)
 
 
 def _github(secret: str, headers: Mapping[str, str], body: bytes) -> tuple[str, None]:
-    """GitHub: the body alone is signed, so its digest is the only name that nobody can change."""
+    """Verify a GitHub signature. It covers only the body, so the body's digest is the only id that cannot be forged."""
     expected = hmac.new(secret.encode(), body, hashlib.sha256).hexdigest()
     _match((f"sha256={expected}",), [headers.get("x-hub-signature-256", "")])
     return digest(body), None
@@ -47,37 +56,44 @@ SCHEMES: dict[str, Callable[[str, Mapping[str, str], bytes], tuple[str, int | No
     "stripe": _stripe,
     "github": _github,
 }
+"""The verifier of each scheme. It takes the secret, headers and body, and raises `InvalidSignatureError` on a mismatch.
+
+It returns an id for the delivery that the signature covers, and the signed Unix time in seconds, or None if the scheme
+signs no time.
+"""
 
 
 def check_signature(scheme: str, secret: str, headers: Mapping[str, str], body: bytes, now_s: int) -> str:
-    """The delivery's own id, if the signature is right and of these minutes.
+    """Verify a delivery's signature, and return its signed id, by which repeated deliveries are recognized.
 
     Raises:
-        InvalidSignatureError: it is not.
+        InvalidSignatureError: the signature is missing or wrong, or its timestamp is too far from `now_s`.
     """
-    told, at = SCHEMES[scheme](secret, headers, body)
-    if at is not None and abs(now_s - at) > _TOLERANCE_S:
-        raise InvalidSignatureError(f"its time differs by {abs(now_s - at)} seconds from the server's clock")
-    return told
+    signed_id, signed_at_s = SCHEMES[scheme](secret, headers, body)
+    if signed_at_s is not None and abs(now_s - signed_at_s) > _TOLERANCE_S:
+        raise InvalidSignatureError(f"its time differs by {abs(now_s - signed_at_s)} seconds from the server's clock")
+    return signed_id
 
 
-def sign(secret: str, id: str, at: str, body: bytes) -> str:
-    """The signature of Standard Webhooks for a message.
+def sign(secret: str, id: str, timestamp: str, body: bytes) -> str:
+    """Return the Standard Webhooks signature of a message.
 
     Args:
-        secret: ``whsec_...``
-        id: of the message.
-        at: seconds since 1970, of this try.
-        body: of the message.
+        secret: the shared secret, ``whsec_...``.
+        id: the message's id.
+        timestamp: the Unix time of this delivery attempt, in seconds.
+        body: the message's body.
     """
-    return f"v1,{base64.b64encode(hmac.digest(key_of(secret), f'{id}.{at}.'.encode() + body, 'sha256')).decode()}"
+    return (
+        f"v1,{base64.b64encode(hmac.digest(key_of(secret), f'{id}.{timestamp}.'.encode() + body, 'sha256')).decode()}"
+    )
 
 
 def key_of(secret: str) -> bytes:
-    """The key in a secret of Standard Webhooks.
+    """Return the HMAC key in a Standard Webhooks secret. The prefix and the base64 padding are optional.
 
     Raises:
-        InvalidOptionError: it is none.
+        InvalidOptionError: the secret is not base64.
     """
     text = secret.removeprefix(SECRET_PREFIX)
     try:
@@ -86,9 +102,10 @@ def key_of(secret: str) -> bytes:
         raise InvalidOptionError("secret", "must be a Standard Webhooks secret in base64: whsec_...") from None
 
 
-def _match(expected: tuple[str, ...], given: list[str]) -> None:
-    if not any(hmac.compare_digest(one.encode(), other.encode()) for one in given for other in expected):
-        raise InvalidSignatureError("it does not match the body and the secret" if any(given) else "it is missing")
+def _match(expected: tuple[str, ...], received: list[str]) -> None:
+    """Raise `InvalidSignatureError` unless a received signature equals an expected one, compared in constant time."""
+    if not any(hmac.compare_digest(signature.encode(), valid.encode()) for signature in received for valid in expected):
+        raise InvalidSignatureError("it does not match the body and the secret" if any(received) else "it is missing")
 
 
 def _seconds(text: str) -> int:

@@ -1,4 +1,8 @@
-"""What must be true before a server listens. Unsafe settings are errors, doubtful ones are told."""
+"""Validates a server's settings and environment before it listens.
+
+`serve.py` calls `check_start`. Invalid or unsafe settings raise an error that names the option to change. Settings that
+are only risky produce warnings, which the caller logs.
+"""
 
 from __future__ import annotations
 
@@ -23,91 +27,97 @@ if TYPE_CHECKING:
 
 STARLETTE_MIN = (1, 0, 1)
 _PREFIX = re.compile(r"(/(?!\.\.?(/|\Z))[A-Za-z0-9_.~-]+)*")
+"""A URL path such as ``/tools/ops``, or an empty path. The segments ``.`` and ``..`` are not allowed."""
 _HOST_ENTRY = re.compile(r"(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+)(:[0-9]{1,5})?\Z")
+"""A host name, an IPv4 address or a bracketed IPv6 address, with an optional port."""
 
 
 async def check_start(settings: ServerSettings, services: Services, paths: Sequence[Path] = ()) -> list[str]:
-    """Refuse to serve where that would not be safe.
+    """Reject settings with which the server cannot run safely, and return warnings about risky settings.
 
     Args:
-        settings: what the server was told.
-        services: who may sign in.
-        paths: database files that the server works with.
+        settings: the server's configuration.
+        services: the users and tokens, which show whether anyone can sign in.
+        paths: the database files, whose permissions are checked.
 
     Returns:
-        What somebody should know, one line each.
+        The warnings, one line each.
 
     Raises:
-        InvalidOptionError: with the reason and what to do.
-        MissingExtraError: an extra is not installed that it needs.
+        InvalidOptionError: a setting is invalid or unsafe. The message says what to do.
+        MissingExtraError: the settings need an extra that is not installed.
     """
     check_starlette(version("starlette"))
     for option, limit in (("--streams", settings.streams), ("--streams-per-person", settings.streams_per_person)):
         if type(limit) is not int or limit < 0:
             raise InvalidOptionError(option, f"must be a number of live streams, such as 250, not {limit!r}")
-    told = _check_names(settings)
+    warnings = _check_names(settings)
     check_company(settings)
+    # The constructor validates the channels; the object is not needed.
     Channels(settings.channels, services)
     if not await _somebody_can_sign_in(services):
         check_host_without_people(settings, next(iter(paths), None))
     if not is_loopback(settings.host) and urlsplit(settings.public_url or "").scheme != "https":
-        told.append(
+        warnings.append(
             f"passwords and tokens are sent unencrypted, because {settings.host} is served over http; "
             f"use a reverse proxy with TLS, and set its address with --public-url https://..."
         )
     if settings.outgoing_proxy is not None:
-        told.append(
+        warnings.append(
             f"webhooks and Web Push go through the proxy {settings.outgoing_proxy.name}, which resolves their host "
             f"names itself; let it deny private and link-local addresses, because this server cannot see its result"
         )
     for path in paths:
-        told += _check_file(path)
-    return told
+        warnings += _check_file(path)
+    return warnings
 
 
 def check_host_without_people(settings: ServerSettings, path: Path | None) -> None:
-    """Refuse to listen where other machines reach it as long as nobody can sign in.
+    """Reject a host that other machines can reach, unless single sign-on is configured.
+
+    Call this only if no user can sign in yet.
 
     Args:
-        settings: what the server was told.
-        path: the database that people would be in.
+        settings: the server's configuration.
+        path: the database file, for the command that the error suggests; None if the database is not a file.
 
     Raises:
-        InvalidOptionError: it would listen there.
+        InvalidOptionError: the host is not loopback, and there is no single sign-on.
     """
     if is_loopback(settings.host) or settings.provider is not None or settings.proxy is not None:
         return
-    there = "" if path is None else f" --db {system.quote(str(path))}"
+    db_option = "" if path is None else f" --db {system.quote(str(path))}"
     raise InvalidOptionError(
         "--host",
         f"{settings.host or 'every address'} is reachable from other machines, but no user can sign in yet; add one "
-        f"with 'osp user add NAME --role admin --password-stdin{there}', or listen on 127.0.0.1",
+        f"with 'osp user add NAME --role admin --password-stdin{db_option}', or listen on 127.0.0.1",
     )
 
 
 def check_starlette(installed: str) -> None:
-    """Refuse a Starlette with a hole.
+    """Reject versions of Starlette in which a forged Host header can bypass permissions.
 
     Raises:
-        InvalidOptionError: it is older than STARLETTE_MIN.
+        InvalidOptionError: the installed version is older than `STARLETTE_MIN`.
     """
     numbers = tuple(int(part) for part in re.findall(r"\d+", installed)[:3])
     if numbers < STARLETTE_MIN:
-        least = ".".join(map(str, STARLETTE_MIN))
+        minimum = ".".join(map(str, STARLETTE_MIN))
         raise InvalidOptionError(
             "starlette",
             f"version {installed} has a security hole (a forged Host header can bypass permissions); "
-            f"install starlette>={least}",
+            f"install starlette>={minimum}",
         )
 
 
 async def _somebody_can_sign_in(services: Services) -> bool:
-    people = {user.name: user for user in await services.users.all() if not user.disabled}
-    if any(user.has_password for user in people.values()):
+    """Return whether any enabled user has a password or a valid token."""
+    enabled_users = {user.name: user for user in await services.users.all() if not user.disabled}
+    if any(user.has_password for user in enabled_users.values()):
         return True
     now = services.clock.now()
     return any(
-        token.user in people
+        token.user in enabled_users
         and token.revoked_at is None
         and (token.expires_at is None or from_datetime(token.expires_at) > now)
         for token in await services.tokens.all()
@@ -115,6 +125,7 @@ async def _somebody_can_sign_in(services: Services) -> bool:
 
 
 def _check_names(settings: ServerSettings) -> list[str]:
+    """Validate ``--allow-host`` and ``--public-url``, and return warnings."""
     for name in settings.allow_hosts:
         if not _HOST_ENTRY.match(name):
             raise InvalidOptionError(
@@ -125,10 +136,10 @@ def _check_names(settings: ServerSettings) -> list[str]:
     advice = f"{settings.public_url[:80]!r} is not valid; use an address such as https://runs.example.org"
     try:
         public = urlsplit(settings.public_url)
-        is_good = public.scheme in ("http", "https") and public.port != 0 and bool(_HOST_ENTRY.match(public.netloc))
-    except ValueError:  # a port or an IPv6 address that is none
+        is_valid = public.scheme in ("http", "https") and public.port != 0 and bool(_HOST_ENTRY.match(public.netloc))
+    except ValueError:  # the port or the IPv6 address is malformed
         raise InvalidOptionError("--public-url", advice) from None
-    if not is_good:
+    if not is_valid:
         raise InvalidOptionError("--public-url", advice)
     if "?" in settings.public_url or "#" in settings.public_url:
         raise InvalidOptionError("--public-url", "has a query or fragment; remove it")
@@ -141,6 +152,7 @@ def _check_names(settings: ServerSettings) -> list[str]:
 
 
 def _check_prefix(prefix: str) -> None:
+    """Reject a public URL whose path is malformed, or begins with the same segment as one of the server's routes."""
     if not _PREFIX.fullmatch(prefix):
         problem = "is not valid; use names of letters, digits and - _ . ~ between single slashes, such as /tools/ops"
         raise InvalidOptionError("--public-url", f"the path {prefix[:80]!r} {problem}")
@@ -150,14 +162,17 @@ def _check_prefix(prefix: str) -> None:
 
 
 def _check_file(path: Path) -> list[str]:
-    """Who reads the file has inputs, results and the key of forms; who writes it has everything."""
+    """Reject a database file that every user of the machine can open, and return a warning if only some others can.
+
+    Reading the file reveals inputs, results and the key that signs CSRF tokens. Writing it gives full control.
+    """
     try:
         access = system.access_to(path)
     except FileNotFoundError:
         return []
-    opening = f"can open {path} ({access.permissions})"
+    can_open = f"can open {path} ({access.permissions})"
     if access.is_open_to_all:
-        raise InvalidOptionError("database", f"all users of this machine {opening}; run: {access.remedy}")
+        raise InvalidOptionError("database", f"all users of this machine {can_open}; run: {access.remedy}")
     if access.others:
-        return [f"{access.others} {opening}; to prevent that, run: {access.remedy}"]
+        return [f"{access.others} {can_open}; to prevent that, run: {access.remedy}"]
     return []

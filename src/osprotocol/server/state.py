@@ -1,4 +1,9 @@
-"""The application state that every route can access."""
+"""The objects that a server's routes work with: its engine, client, services and settings.
+
+`create_app` in `app.py` builds a single `AppState`. A route does not use it directly, but declares a parameter ``state:
+RequestState`` and receives a `ScopedState` for its request. That state is *scoped* to the *principal* (the
+authenticated caller): its engine hides the workflows that the caller may not see, and redacts secrets.
+"""
 
 from __future__ import annotations
 
@@ -41,8 +46,11 @@ class AppState:
 class ScopedState(AppState):
     """The server's state for one request. Its engine and client return only what the caller may see.
 
+    `engine` and `client` replace the fields of `AppState` with properties. They need `principal`, so a public route
+    must use `unscoped` instead.
+
     Attributes:
-        unscoped: the unscoped state.
+        unscoped: the state that all requests share. Its engine and client hide nothing and redact nothing.
     """
 
     def __init__(self, request: Request) -> None:
@@ -52,7 +60,7 @@ class ScopedState(AppState):
 
     @property
     def principal(self) -> Principal:
-        """The caller. Available once the route's permission has been checked."""
+        """The authenticated caller. Available once the route's `allow` dependency has checked its permission."""
         principal: Principal = self._request.state.principal
         return principal
 
@@ -63,12 +71,12 @@ class ScopedState(AppState):
 
     @property
     def engine(self) -> Engine:  # type: ignore[override]
-        """The scoped engine, for operations that the client lacks."""
+        """The scoped engine, typed as an `Engine`, for operations that the client lacks."""
         return cast(Engine, self.scoped)
 
     @property
     def scoped(self) -> ScopedEngine:
-        """The same, for what only the server's engine has."""
+        """The scoped engine, typed as a `ScopedEngine`, for the methods that `Engine` does not declare."""
         return ScopedEngine(self.unscoped.engine, self.principal)
 
     @property
@@ -80,6 +88,7 @@ class ScopedState(AppState):
             return engine
 
         client = Client(open_engine)
+        # Mark the client as open, so that routes can use it without `async with`.
         client._opened = engine
         return client
 
