@@ -1,1 +1,1 @@
-"""People who sign in with the account that their company has: OpenID Connect, or the header of a trusted proxy."""
+"""Single sign-on, through an OpenID Connect provider or the headers of a trusted reverse proxy."""

@@ -1,4 +1,10 @@
-"""How the people of a company sign in here: at its provider, or before they come, by its proxy."""
+"""The entry point to single sign-on, which turns an external account into a user with roles.
+
+A server uses either an OpenID Connect provider (`provider.py`) or an authenticating reverse proxy (`proxy.py`), never
+both. Each yields an `Account`, the person's identity and groups in the external system. `console/pages/sign_in.py`
+passes the account to `Company.admit`, which finds or creates its user. The server's `Authenticator` owns the only
+`Company`, which also exists if single sign-on is not configured.
+"""
 
 from __future__ import annotations
 
@@ -24,21 +30,22 @@ _HEADER = re.compile(r"[A-Za-z0-9-]+\Z")
 
 
 class Company:
-    """The provider or the proxy of a company, and what its groups mean here.
+    """A server's single sign-on: its provider or proxy, and the rules that map groups to roles.
 
     Args:
-        settings: of the server.
-        services: where its users are.
-        clock: the time by which a provider's word expires.
+        settings: the server's configuration.
+        services: the stored users and their accounts.
+        clock: decides whether an ID token has expired.
 
     Attributes:
-        provider: None if nobody signs in at one.
-        visits: sign-ins that are under way there.
+        provider: the OpenID Connect provider; None if none is configured.
+        visits: the cookies of sign-ins that are in progress at the provider.
     """
 
     def __init__(self, settings: ServerSettings, services: Services, clock: Clock) -> None:
         self._services = services
         self._rules = settings.group_roles
+        """(role, group) pairs. The group None gives the role to every account."""
         self._public = (settings.public_url or "").rstrip("/")
         self._proxy = None if settings.proxy is None else Proxy(settings.proxy)
         self.provider: Provider | None = None
@@ -54,7 +61,11 @@ class Company:
 
     @property
     def way_in(self) -> str | None:
-        """The address at which a sign-in at the provider begins: where the browser will come back to."""
+        """The URL that begins a sign-in at the provider; None without a provider.
+
+        It is based on the public URL, because the provider redirects there, and the sign-in's cookie must be set for
+        that host.
+        """
         return None if self.provider is None else f"{self._public}/sign-in/sso"
 
     def named_by_proxy(self, connection: HTTPConnection) -> Account | None:
@@ -62,32 +73,36 @@ class Company:
         return None if self._proxy is None else self._proxy.account(connection)
 
     async def is_account_of(self, account: Account, name: str) -> bool:
-        """Whether the user of that name signs in with the account."""
+        """Return whether an account belongs to the user with this name."""
         return await self._services.sso.find_user_name(account) == name
 
     async def admit(self, account: Account, via: str) -> str:
-        """The name of the user who signs in with an account, with the roles that its groups give.
+        """Find or create the user of an account, update the user's roles from its groups, and return the user's name.
+
+        `via` is the way of signing in, for the audit log.
 
         Raises:
-            NotPermittedError: the person may not sign in, with the reason.
-            InvalidNameError: the address cannot be the name of a user.
+            NotPermittedError: the person may not sign in. The message says why.
+            InvalidNameError: the account's address is not a valid user name.
             InvalidOptionError: the person is in too many groups.
         """
-        roles = {role: False for role, _ in self._rules}
+        # Only the roles that appear in a rule are granted or revoked. The user's other roles stay as they are.
+        is_granted_by_role = {role: False for role, _ in self._rules}
         for role, group in self._rules:
-            roles[role] |= group is None or group in (account.groups or ())
-        return (await self._services.sso.sign_in(account, roles, via=via)).name
+            is_granted_by_role[role] |= group is None or group in (account.groups or ())
+        return (await self._services.sso.sign_in(account, is_granted_by_role, via=via)).name
 
 
 def check_company(settings: ServerSettings) -> None:
-    """Refuse settings with which nobody could sign in, or everybody.
+    """Reject single sign-on settings that are incomplete, contradictory or unsafe.
 
     Raises:
-        MissingExtraError: the packages for signatures are not installed.
-        InvalidOptionError: with the option, and what to do.
+        MissingExtraError: the extra ``sso``, which verifies ID tokens, is not installed.
+        InvalidOptionError: an option is invalid. The message says what to do.
     """
     provider, proxy = settings.provider, settings.proxy
     for source in settings.proxy_from:
+        # This raises if the address is invalid.
         network_of(source)
     if provider is not None and proxy is not None:
         raise InvalidOptionError("--sso", "cannot be used together with --proxy-user")
@@ -111,4 +126,5 @@ def check_company(settings: ServerSettings) -> None:
                 raise InvalidOptionError(option, f"{header[:40]!r} is not the name of a header")
         if not proxy.sources:
             raise InvalidOptionError("--proxy-user", "needs --proxy-from, the address of the proxy")
+        # The constructor validates the proxy's addresses; the object is not needed.
         Proxy(proxy)

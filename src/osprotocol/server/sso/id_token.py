@@ -1,4 +1,8 @@
-"""What a provider signed: who somebody is, for this server and this sign-in only."""
+"""Verifies OpenID Connect ID tokens, the signed JWTs in which a provider states who has signed in.
+
+A token is accepted only if the provider has signed it, for this server and for this particular sign-in. `provider.py`
+imports this module lazily, because the library ``joserfc`` comes with the optional extra ``sso``.
+"""
 
 from __future__ import annotations
 
@@ -10,12 +14,17 @@ from joserfc.jwk import KeySet
 from joserfc.jws import JWSRegistry
 
 ALGORITHMS = ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "Ed25519")
-"""Only those with a key pair: with a shared secret, everybody who knows the public key could sign."""
+"""The accepted signature algorithms, all asymmetric. With HMAC, anyone could use the public key as the secret and
+sign."""
 _LEEWAY_S = 60
+"""The tolerated difference between the provider's clock and the server's."""
 
 
 class _Registry(JWSRegistry):
-    """Takes the token of somebody with many groups. It came from the provider itself, which bounds it already."""
+    """Raises joserfc's size limits, so that the token of a person with many groups is accepted.
+
+    This is safe because the token comes directly from the provider, not from the browser.
+    """
 
     max_header_length = 65_536
     max_payload_length = 1_048_576
@@ -25,13 +34,13 @@ _REGISTRY = _Registry(algorithms=ALGORITHMS, strict_check_header=False)
 
 
 class Expected(NamedTuple):
-    """What the ID token of a sign-in has to say.
+    """The values that the claims of an ID token are checked against.
 
     Attributes:
-        issuer: the provider.
-        client: the id of this server there.
-        nonce: of the sign-in.
-        now_s: seconds since 1970, by which it is judged.
+        issuer: the provider's issuer URL.
+        client: this server's client id at the provider.
+        nonce: the nonce that was sent when the sign-in began.
+        now_s: the current Unix time in seconds, for checking expiry.
     """
 
     issuer: str
@@ -41,18 +50,18 @@ class Expected(NamedTuple):
 
 
 class WrongTokenError(Exception):
-    """The ID token does not prove anything here."""
+    """The ID token is missing or invalid, or the provider's keys cannot be used to verify it."""
 
 
 class UnknownKeyError(WrongTokenError):
-    """None of the keys fits, so there may be newer ones."""
+    """No known key verifies the token. The provider may have rotated its keys, so fetching them again may help."""
 
 
 def read_keys(document: dict[str, Any]) -> KeySet:
-    """The keys of a provider, as it publishes them.
+    """Return the public keys in a provider's JSON Web Key Set document.
 
     Raises:
-        WrongTokenError: there are none that can be used.
+        WrongTokenError: the document cannot be imported as a key set.
     """
     try:
         return KeySet.import_key_set(document)  # type: ignore[arg-type]
@@ -61,28 +70,29 @@ def read_keys(document: dict[str, Any]) -> KeySet:
 
 
 def read_claims(token: object, keys: KeySet, expected: Expected) -> dict[str, Any]:
-    """What an ID token says, if the provider signed it for this sign-in.
+    """Verify an ID token, and return its claims.
 
     Args:
-        token: as it came.
-        keys: those of the provider, whatever key the token names or brings.
-        expected: what it has to say.
+        token: the unchecked ``id_token`` field of the provider's response.
+        keys: the provider's published keys. A key that the token embeds or links to is never used.
+        expected: the values that the claims must match.
 
     Raises:
-        UnknownKeyError: no key fits the signature.
-        WrongTokenError: anything else is wrong with it.
+        UnknownKeyError: the token cannot be decoded, or none of the keys verifies its signature.
+        WrongTokenError: the token is missing, or its claims are invalid.
     """
     if not isinstance(token, str):
         raise WrongTokenError("it sent no ID token")
     try:
         claims = jwt.decode(token, keys, registry=_REGISTRY).claims
     except (JoseError, ValueError, TypeError, KeyError) as error:
-        # Also of a signature that is wrong: a provider may change its only key without giving it a name.
+        # A wrong signature counts as an unknown key too, because a provider may replace its only key without using key
+        # ids.
         raise UnknownKeyError(f"the signature of its ID token is not valid ({error})") from None
     rules = jwt.JWTClaimsRegistry(
         now=expected.now_s,
         leeway=_LEEWAY_S,
-        # Google names itself with or without the scheme.
+        # Google sends its issuer with or without the URL scheme.
         iss={"essential": True, "values": [expected.issuer, expected.issuer.partition("://")[2]]},
         aud={"essential": True, "value": expected.client},
         sub={"essential": True},
@@ -94,8 +104,9 @@ def read_claims(token: object, keys: KeySet, expected: Expected) -> dict[str, An
         rules.validate(claims)
     except JoseError as error:
         raise WrongTokenError(f"its ID token is not valid ({error})") from None
-    # With several audiences, the one that it was made for is named.
-    is_shared = claims["aud"] not in (expected.client, [expected.client])
-    if claims.get("azp", None if is_shared else expected.client) != expected.client:
+    # The claim "azp" (authorized party) names the client that the token was issued to. It is required if the token has
+    # several audiences, and must be this server whenever it is present.
+    has_other_audiences = claims["aud"] not in (expected.client, [expected.client])
+    if claims.get("azp", None if has_other_audiences else expected.client) != expected.client:
         raise WrongTokenError("its ID token was made for another application")
     return claims

@@ -1,4 +1,12 @@
-"""The provider at which people sign in (OpenID Connect): where it sends them, and whom it sends back."""
+"""An OpenID Connect client: the authorization code flow with PKCE.
+
+`console/pages/sso.py` drives a sign-in in two requests. First it redirects the browser to the URL from `Provider.way`.
+The provider then redirects the browser to `BACK` with a code, and `Provider.account` exchanges the code for an ID token
+and returns the person's `Account`. A `Visit` holds the secrets that link the two requests.
+
+*Metadata* is the provider's discovery document, which lists its endpoints. *Claims* are the fields that describe the
+person, in the ID token or from the provider's *userinfo* endpoint.
+"""
 
 from __future__ import annotations
 
@@ -24,100 +32,105 @@ if TYPE_CHECKING:
     from joserfc.jwk import KeySet
 
 BACK = "/sign-in/sso/back"
-"""Where the provider sends browsers."""
+"""The path of the redirect URI, to which the provider sends the browser after a sign-in."""
 _OPTIONAL_SCOPES = ("profile", "groups")
-"""If the provider rejects the scopes, these are left out one by one, from the end."""
+"""If the provider rejects the requested scopes, these are dropped one by one, starting with the last."""
 _OVERAGE = (
     "the provider left out the groups of this account, because there are too many (over 200 in Entra ID); an admin "
     "can let it send only 'Groups assigned to the application', or app roles with --sso-groups roles"
 )
 _VERIFIED = ("email_verified", "xms_edov")
+"""The claims that say whether the email address is verified. The second is Entra ID's, and refers to the domain."""
 _KEPT_S = 3_600
+"""How long the metadata and the signing keys are cached."""
 _ENDPOINTS = ("authorization_endpoint", "token_endpoint", "jwks_uri")
 
 _log = logging.getLogger("osprotocol.server")
 
 
 class ScopeRejectedError(EngineError):
-    """The provider does not give this client one of the scopes; a visit that asks for fewer may succeed."""
+    """The provider does not grant this client one of the scopes. A new sign-in with fewer scopes may succeed."""
 
 
 class Provider:
-    """One provider. What it publishes is fetched when somebody signs in, and again after an hour.
+    """The client for an OpenID Connect provider. It fetches the metadata on demand, and caches it for an hour.
 
     Args:
-        settings: where it is, and who this server is to it.
-        back: the address to which it sends browsers; the provider has to know it.
-        clock: the time by which its tokens expire.
-        rules: pairs of a role and the group that has it. Without any, groups are not read.
-        proxy: through which it is called.
+        settings: the provider's URL, and this server's credentials there.
+        redirect_uri: the full URL of `BACK`. It must be registered with the provider.
+        clock: decides whether an ID token has expired.
+        group_roles: (role, group) pairs, where the group None means everyone. Without any, missing groups are neither
+            fetched nor reported.
+        proxy: the HTTP proxy for requests to the provider, if any.
     """
 
     def __init__(
         self,
         settings: ProviderSettings,
-        back: str,
+        redirect_uri: str,
         clock: Clock,
-        rules: Sequence[tuple[str, str | None]] = (),
+        group_roles: Sequence[tuple[str, str | None]] = (),
         proxy: OutgoingProxy | None = None,
     ) -> None:
-        self._rules, self._proxy = rules, proxy
+        self._rules, self._proxy = group_roles, proxy
         self._host = urlsplit(settings.issuer).netloc
         self._settings = settings
-        self._back = back
+        self._back = redirect_uri
         self._clock = clock
         self._about: dict[str, Any] = {}
         self._keys: KeySet | None = None
         self._read_at = 0.0
 
-    async def way(self, visit: Visit) -> str:
-        """The address at which a person signs in.
+    async def way(self, flow: Visit) -> str:
+        """Return the provider's authorization URL, to which the browser is redirected to sign in.
 
         Raises:
-            EngineError: the provider cannot be asked, or describes itself wrongly.
+            EngineError: the provider is unreachable, or its metadata is invalid.
         """
-        about = await self._describe()
+        metadata = await self._describe()
         query = {
             "response_type": "code",
             "client_id": self._settings.client,
             "redirect_uri": self._back,
-            "scope": " ".join(_scopes(about, visit)),
-            "state": visit.state,
-            "nonce": visit.nonce,
-            "code_challenge": visit.challenge,
+            "scope": " ".join(_scopes(metadata, flow)),
+            "state": flow.state,
+            "nonce": flow.nonce,
+            "code_challenge": flow.challenge,
             "code_challenge_method": "S256",
         }
-        address = str(about["authorization_endpoint"])
-        return f"{address}{'&' if '?' in address else '?'}{urlencode(query)}"
+        endpoint = str(metadata["authorization_endpoint"])
+        return f"{endpoint}{'&' if '?' in endpoint else '?'}{urlencode(query)}"
 
-    async def account(self, visit: Visit, answer: Mapping[str, str]) -> Account:
-        """Who signed in, from the query with which a browser came back.
+    async def account(self, flow: Visit, query: Mapping[str, str]) -> Account:
+        """Complete a sign-in, and return the person's account. `query` holds the parameters of the redirect to `BACK`.
 
         Raises:
-            ScopeRejectedError: begin another visit, with one more scope dropped.
-            EngineError: the provider did not say so, or what it says proves nothing.
+            ScopeRejectedError: the caller should begin a new sign-in, with one more optional scope dropped.
+            EngineError: the provider is unreachable or has rejected the sign-in, or its response fails verification.
         """
-        about = await self._describe()
-        if not hmac.compare_digest(answer.get("state", "").encode(), visit.state.encode()):
+        metadata = await self._describe()
+        if not hmac.compare_digest(query.get("state", "").encode(), flow.state.encode()):
             raise self._wrong("the answer belongs to another sign-in; try again")
-        if answer.get("iss", about["issuer"]) not in (about["issuer"], about["issuer"].partition("://")[2]):
+        # The parameter "iss" is optional. As in the ID token, the issuer may lack its URL scheme.
+        if query.get("iss", metadata["issuer"]) not in (metadata["issuer"], metadata["issuer"].partition("://")[2]):
             raise self._wrong("the answer comes from another provider")
-        # Keycloak publishes the scopes of the whole realm, but rejects those that the client lacks.
-        if answer.get("error") == "invalid_scope" and set(_scopes(about, visit)) & set(_OPTIONAL_SCOPES):
-            raise ScopeRejectedError(self._host, f"refused the sign-in ({_reason(answer)})")
-        if "error" in answer:
-            raise self._wrong(f"refused the sign-in ({_reason(answer)})")
-        tokens = await self._redeem(about, answer.get("code", ""), visit)
-        claims = await self._check(about, tokens.get("id_token"), visit)
-        claims, gap = await self._complete(about, tokens, claims)
+        # Keycloak lists the scopes of the whole realm, but rejects those that the client lacks. A retry can help only
+        # while an optional scope is left to drop.
+        if query.get("error") == "invalid_scope" and set(_scopes(metadata, flow)) & set(_OPTIONAL_SCOPES):
+            raise ScopeRejectedError(self._host, f"refused the sign-in ({_reason(query)})")
+        if "error" in query:
+            raise self._wrong(f"refused the sign-in ({_reason(query)})")
+        tokens = await self._redeem(metadata, query.get("code", ""), flow)
+        claims = await self._check(metadata, tokens.get("id_token"), flow)
+        claims, gap = await self._complete(metadata, tokens, claims)
         groups = claims.get(self._settings.groups)
         groups = [groups] if isinstance(groups, str) else groups
         return Account(
-            issuer=about["issuer"],
+            issuer=metadata["issuer"],
             subject=claims["sub"],
             address=claims["email"] if _is_verified(claims) else None,
             unverified="" if _is_verified(claims) else str(claims.get("email") or ""),
-            groups=tuple(one for one in groups if isinstance(one, str)) if isinstance(groups, list) else None,
+            groups=tuple(group for group in groups if isinstance(group, str)) if isinstance(groups, list) else None,
             gap=gap,
         )
 
@@ -126,138 +139,173 @@ class Provider:
         if self._about and monotonic_s() - self._read_at < _KEPT_S:
             return self._about
         issuer = self._settings.issuer.rstrip("/")
-        about = await self._get(f"{issuer}/.well-known/openid-configuration")
-        named = about.get("issuer")
-        if not isinstance(named, str) or named.rstrip("/") != issuer:
-            raise self._wrong(f"calls itself {str(named)[:200]!r}, not {issuer!r}; use that name for --sso")
+        metadata = await self._get(f"{issuer}/.well-known/openid-configuration")
+        reported_issuer = metadata.get("issuer")
+        if not isinstance(reported_issuer, str) or reported_issuer.rstrip("/") != issuer:
+            raise self._wrong(f"calls itself {str(reported_issuer)[:200]!r}, not {issuer!r}; use that name for --sso")
         for name in _ENDPOINTS:
-            check_safe(about.get(name), issuer)
-        self._about, self._keys, self._read_at = about, None, monotonic_s()
-        return about
+            check_safe(metadata.get(name), issuer)
+        self._about, self._keys, self._read_at = metadata, None, monotonic_s()
+        return metadata
 
-    async def _redeem(self, about: dict[str, Any], code: str, visit: Visit) -> dict[str, Any]:
+    async def _redeem(self, metadata: dict[str, Any], code: str, flow: Visit) -> dict[str, Any]:
+        """Exchange an authorization code for the provider's response with ``id_token`` and ``access_token``."""
         form = {
             "grant_type": "authorization_code",
             "code": code,
             "redirect_uri": self._back,
-            "code_verifier": visit.verifier,
+            "code_verifier": flow.verifier,
         }
-        client, secret = self._settings.client, self._settings.secret
-        auth: tuple[str, str] | None = (quote(client, safe=""), quote(secret, safe=""))
-        if "client_secret_basic" not in about.get("token_endpoint_auth_methods_supported", ["client_secret_basic"]):
-            form |= {"client_id": client, "client_secret": secret}
+        client_id, secret = self._settings.client, self._settings.secret
+        # HTTP Basic is the default, and OAuth requires URL-encoding of its two parts. If the provider does not support
+        # it, the credentials go in the form.
+        auth: tuple[str, str] | None = (quote(client_id, safe=""), quote(secret, safe=""))
+        if "client_secret_basic" not in metadata.get("token_endpoint_auth_methods_supported", ["client_secret_basic"]):
+            form |= {"client_id": client_id, "client_secret": secret}
             auth = None
-        status, answer = await fetch(
-            about["token_endpoint"], form=form, auth=auth, proxy=proxy_for(self._proxy, about["token_endpoint"])
+        status, tokens = await fetch(
+            metadata["token_endpoint"], form=form, auth=auth, proxy=proxy_for(self._proxy, metadata["token_endpoint"])
         )
         if status != 200:
-            raise self._wrong(f"did not confirm the sign-in ({_reason(answer) or status})")
-        return answer
+            raise self._wrong(f"did not confirm the sign-in ({_reason(tokens) or status})")
+        return tokens
 
-    async def _check(self, about: dict[str, Any], token: object, visit: Visit) -> dict[str, Any]:
-        """What its ID token says. Keys that do not fit are fetched again, since a provider changes them at any time."""
+    async def _check(self, metadata: dict[str, Any], token: object, flow: Visit) -> dict[str, Any]:
+        """Verify an ID token, and return its claims.
+
+        If the cached keys do not verify the token, the keys are fetched again, because a provider may rotate them at
+        any time.
+        """
+        # Imported here, because the module needs the optional extra "sso".
         from osprotocol.server.sso.id_token import Expected, UnknownKeyError, WrongTokenError, read_claims, read_keys
 
         now_s = self._clock.now() // US_PER_S
-        expected = Expected(about["issuer"], self._settings.client, visit.nonce, now_s)
+        expected = Expected(metadata["issuer"], self._settings.client, flow.nonce, now_s)
         try:
             if self._keys is not None:
                 with suppress(UnknownKeyError):
                     return read_claims(token, self._keys, expected)
-            self._keys = read_keys(await self._get(about["jwks_uri"]))
+            self._keys = read_keys(await self._get(metadata["jwks_uri"]))
             return read_claims(token, self._keys, expected)
         except WrongTokenError as error:
             raise self._wrong(str(error)) from None
 
     async def _complete(
-        self, about: dict[str, Any], tokens: dict[str, Any], claims: dict[str, Any]
+        self, metadata: dict[str, Any], tokens: dict[str, Any], claims: dict[str, Any]
     ) -> tuple[dict[str, Any], Gap | None]:
-        """The claims with those that a short ID token leaves to userinfo, and why some may still be missing.
+        """Add claims from the userinfo endpoint if the ID token lacks the groups, the address or its verification.
+
+        Returns:
+            The claims, and a `Gap` if some may still be missing because userinfo has failed or the provider has omitted
+            the groups; otherwise None.
 
         Raises:
-            EngineError: userinfo tells of another person, or it fails and roles depend on it.
+            EngineError: userinfo describes another person, or it fails while roles depend on the missing groups.
         """
-        name, gap = self._settings.groups, None
-        address, token = about.get("userinfo_endpoint"), tokens.get("access_token")
-        lacks_groups = bool(self._rules) and name not in claims
-        lacks_address = "email" not in claims or not any(one in claims for one in _VERIFIED)
-        if (lacks_groups or lacks_address) and address is not None and isinstance(token, str):
+        groups_claim, gap = self._settings.groups, None
+        userinfo_url, access_token = metadata.get("userinfo_endpoint"), tokens.get("access_token")
+        lacks_groups = bool(self._rules) and groups_claim not in claims
+        lacks_address = "email" not in claims or not any(claim in claims for claim in _VERIFIED)
+        if (lacks_groups or lacks_address) and userinfo_url is not None and isinstance(access_token, str):
             try:
-                check_safe(address, self._settings.issuer)
-                more = await self._get(address, token)
+                check_safe(userinfo_url, self._settings.issuer)
+                userinfo = await self._get(userinfo_url, access_token)
             except EngineError as error:
-                if lacks_groups and not _has_overage(claims, name) and any(group for _, group in self._rules):
+                # Fail the sign-in if a rule needs the groups that userinfo should have supplied. An overage is reported
+                # as a gap below instead.
+                if lacks_groups and not _has_overage(claims, groups_claim) and any(group for _, group in self._rules):
                     raise
                 gap = Gap(f"the userinfo endpoint of the provider failed ({error})", is_lasting=False)
             else:
-                if more.get("sub") != claims["sub"]:
+                if userinfo.get("sub") != claims["sub"]:
                     raise self._wrong("tells of another person than it signed in")
-                claims = _merged(claims, more)
-        if self._rules and _has_overage(claims, name):
+                claims = _merged(claims, userinfo)
+        if self._rules and _has_overage(claims, groups_claim):
             gap = Gap(_OVERAGE, is_lasting=True)
         if gap is not None:
             _log.warning("sign-in of %r: %s", str(claims.get("email", claims["sub"]))[:200], gap.problem)
         return claims, gap
 
-    async def _get(self, address: str, token: str | None = None) -> dict[str, Any]:
-        status, document = await fetch(address, token=token, proxy=proxy_for(self._proxy, address))
+    async def _get(self, url: str, token: str | None = None) -> dict[str, Any]:
+        """Fetch a JSON document from the provider, with an optional bearer token."""
+        status, document = await fetch(url, token=token, proxy=proxy_for(self._proxy, url))
         if status != 200:
-            raise self._wrong(f"answered {status} for {urlsplit(address).path}")
+            raise self._wrong(f"answered {status} for {urlsplit(url).path}")
         return document
 
     def _wrong(self, problem: str) -> EngineError:
         return EngineError(self._host, problem)
 
 
-def check_safe(address: object, issuer: str) -> None:
-    """Refuse an address of a provider where others could read or change what is sent.
+def check_safe(url: object, issuer: str) -> None:
+    """Require that one of the provider's URLs uses https, so that nobody can read or change the traffic.
+
+    Plain http is allowed only for a loopback address, and only if the issuer uses http too.
 
     Raises:
-        EngineError: it is not https, unless all of it is on this machine.
+        EngineError: the URL is missing, malformed or insecure.
     """
     try:
-        parts = urlsplit(address if isinstance(address, str) else "")
-        is_good = bool(parts.hostname) and (
+        parts = urlsplit(url if isinstance(url, str) else "")
+        is_secure = bool(parts.hostname) and (
             parts.scheme == "https"
             or (parts.scheme == "http" and is_loopback(parts.hostname or "") and issuer.startswith("http:"))
         )
     except ValueError:
-        is_good = False
-    if not is_good:
-        raise EngineError(urlsplit(issuer).netloc, f"names the address {str(address)[:200]!r}, which is not https")
+        is_secure = False
+    if not is_secure:
+        raise EngineError(urlsplit(issuer).netloc, f"names the address {str(url)[:200]!r}, which is not https")
 
 
-def _scopes(about: Mapping[str, Any], visit: Visit) -> list[str]:
-    """The scopes to ask for. Some providers reject one that they do not list."""
-    known = about.get("scopes_supported")
-    listed = [one for one in ("email", *_OPTIONAL_SCOPES) if not isinstance(known, list) or one in known]
-    dropped = [one for one in reversed(listed) if one in _OPTIONAL_SCOPES][: visit.dropped]
-    return ["openid", *(one for one in listed if one not in dropped)]
+def _scopes(metadata: Mapping[str, Any], flow: Visit) -> list[str]:
+    """Return the scopes to request: those that the provider supports, without the optional ones dropped so far.
+
+    Some providers reject a scope that their metadata does not list. If it has no list, all scopes count as supported.
+    """
+    supported = metadata.get("scopes_supported")
+    candidates = [
+        scope for scope in ("email", *_OPTIONAL_SCOPES) if not isinstance(supported, list) or scope in supported
+    ]
+    dropped = [scope for scope in reversed(candidates) if scope in _OPTIONAL_SCOPES][: flow.dropped]
+    return ["openid", *(scope for scope in candidates if scope not in dropped)]
 
 
-def _merged(claims: dict[str, Any], more: dict[str, Any]) -> dict[str, Any]:
-    """The claims of an ID token with those of userinfo, which can confirm only the address that it names itself."""
-    ours, theirs = claims.get("email"), more.get("email")
-    is_same = isinstance(ours, str) and isinstance(theirs, str) and identity(ours) == identity(theirs)
-    if "email" in claims and (not is_same or any(name in claims for name in _VERIFIED)):
-        more = {name: value for name, value in more.items() if name not in _VERIFIED}
-    return {**more, **claims}
+def _merged(claims: dict[str, Any], userinfo: dict[str, Any]) -> dict[str, Any]:
+    """Merge userinfo into the claims of an ID token. The token's claims take precedence.
+
+    Userinfo's "verified" flags refer to its own address. So if the token has an address, they are used only if the
+    addresses are the same and the token has no such flag itself.
+    """
+    token_email, userinfo_email = claims.get("email"), userinfo.get("email")
+    is_same_email = (
+        isinstance(token_email, str)
+        and isinstance(userinfo_email, str)
+        and identity(token_email) == identity(userinfo_email)
+    )
+    if "email" in claims and (not is_same_email or any(name in claims for name in _VERIFIED)):
+        userinfo = {name: value for name, value in userinfo.items() if name not in _VERIFIED}
+    return {**userinfo, **claims}
 
 
-def _has_overage(claims: Mapping[str, Any], name: str) -> bool:
-    """Whether the provider says that the person has groups, in place of listing them."""
-    elsewhere = claims.get("_claim_names")
-    is_elsewhere = isinstance(elsewhere, dict) and name in elsewhere
-    return name not in claims and (is_elsewhere or (name == "groups" and claims.get("hasgroups") in (True, "true")))
+def _has_overage(claims: Mapping[str, Any], groups_claim: str) -> bool:
+    """Return whether the provider has omitted the groups because there are too many, which Entra ID calls an *overage*.
+
+    The provider then lists the claim in ``_claim_names``, or sets ``hasgroups``.
+    """
+    external_claims = claims.get("_claim_names")
+    is_external = isinstance(external_claims, dict) and groups_claim in external_claims
+    return groups_claim not in claims and (
+        is_external or (groups_claim == "groups" and claims.get("hasgroups") in (True, "true"))
+    )
 
 
 def _is_verified(claims: Mapping[str, Any]) -> bool:
-    """Whether the provider says so. Entra ID says it of the domain, and only under another name."""
-    said = next((claims[name] for name in _VERIFIED if name in claims), False)
-    return isinstance(claims.get("email"), str) and said in (True, "true", "1")
+    """Return whether the claims have an email address that the provider has verified."""
+    flag = next((claims[name] for name in _VERIFIED if name in claims), False)
+    return isinstance(claims.get("email"), str) and flag in (True, "true", "1")
 
 
-def _reason(answer: Mapping[str, Any]) -> str:
+def _reason(response: Mapping[str, Any]) -> str:
     """Why a provider refused, in its own words."""
-    said = ": ".join(str(answer[name])[:200] for name in ("error", "error_description") if answer.get(name))
-    return replace_invisible(said, lambda _: " ")
+    text = ": ".join(str(response[name])[:200] for name in ("error", "error_description") if response.get(name))
+    return replace_invisible(text, lambda _: " ")

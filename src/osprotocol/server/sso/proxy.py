@@ -1,4 +1,9 @@
-"""A reverse proxy that signs people in: whom it names, and from where it is believed."""
+"""Single sign-on through a reverse proxy that authenticates people and passes their names and groups in headers.
+
+Any client can send such headers, so they are trusted only on connections from the proxy's addresses (``--proxy-from``).
+`company.py` calls `Proxy.account` for each request. `auth/authenticator.py` also uses `comes_from` to decide whether to
+trust ``X-Forwarded-For``.
+"""
 
 from __future__ import annotations
 
@@ -15,19 +20,17 @@ from osprotocol.errors import InvalidOptionError
 from osprotocol.server.settings import ProxySettings
 
 ISSUER = "proxy"
-_SEPARATOR = re.compile(r"[,|]")  # authentik uses the second
+"""The issuer under which the accounts from a proxy are stored."""
+_SEPARATOR = re.compile(r"[,|]")  # between group names; the proxy authentik uses "|"
 
 _log = logging.getLogger("osprotocol.server")
 
 
 class Proxy:
-    """The trusted proxy.
-
-    Args:
-        settings: its headers and addresses.
+    """Reads accounts from the headers of a trusted proxy.
 
     Raises:
-        InvalidOptionError: one of the addresses is none, or is all of them.
+        InvalidOptionError: a source in the settings is not an address or network, or covers all addresses.
     """
 
     def __init__(self, settings: ProxySettings) -> None:
@@ -41,24 +44,34 @@ class Proxy:
         name = _one(connection, self._settings.user)
         if not name:
             return None
-        groups = None if self._settings.groups is None else _one(connection, self._settings.groups)
-        listed = None if groups is None else tuple(one.strip() for one in _SEPARATOR.split(groups) if one.strip())
-        return Account(ISSUER, identity(name), name, listed)
+        groups_header = None if self._settings.groups is None else _one(connection, self._settings.groups)
+        group_names = (
+            None
+            if groups_header is None
+            else tuple(group.strip() for group in _SEPARATOR.split(groups_header) if group.strip())
+        )
+        # A proxy sends no separate id. So the normalized name is the account's subject, and the name is its address.
+        return Account(ISSUER, identity(name), name, group_names)
 
 
 def comes_from(connection: HTTPConnection, networks: Iterable[ipaddress.IPv4Network | ipaddress.IPv6Network]) -> bool:
-    """Whether the peer of a connection is in one of these networks."""
+    """Return whether the direct peer of a connection is in any of the networks."""
     try:
         peer = ipaddress.ip_address(connection.client.host if connection.client else "")
     except ValueError:
         return False
+    # A dual-stack socket reports an IPv4 peer as "::ffff:a.b.c.d".
     if isinstance(peer, ipaddress.IPv6Address) and peer.ipv4_mapped is not None:
         peer = peer.ipv4_mapped
     return any(peer in network for network in networks)
 
 
 def network_of(source: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network:
-    """The network in a value of ``--proxy-from``."""
+    """Parse a value of ``--proxy-from``, which is an address or a network.
+
+    Raises:
+        InvalidOptionError: the value is malformed, or covers all addresses.
+    """
     try:
         network = ipaddress.ip_network(source)
     except ValueError as error:
@@ -73,5 +86,5 @@ def _one(connection: HTTPConnection, header: str) -> str | None:
     if len(values) > 1:
         _log.warning("ignored the header %s, which came %d times; let the proxy replace it", header, len(values))
         return None
-    # Proxies send UTF-8, and a header comes as Latin-1.
+    # Proxies send UTF-8, but Starlette decodes headers as Latin-1.
     return values[0].encode("latin-1").decode("utf-8", "replace").strip() if values else None

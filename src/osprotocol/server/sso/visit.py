@@ -1,4 +1,9 @@
-"""A sign-in that is under way at the provider: what the browser keeps of it, so that only this browser can end it."""
+"""The state of an OpenID Connect sign-in while the browser is at the provider.
+
+The server stores nothing. The state is in a short-lived cookie, so only the browser that began a sign-in can complete
+it. `console/pages/sso.py` calls `Visits.begin` and `Visits.keep` when it redirects to the provider, and `Visits.find`
+and `Visits.end` when the browser returns.
+"""
 
 from __future__ import annotations
 
@@ -12,17 +17,18 @@ from starlette.responses import Response
 from osprotocol._foundation.ids import Ids
 
 _MAX_AGE_S = 600
-"""How long somebody may take to sign in there."""
+"""How long a person may take to sign in at the provider."""
 _COOKIE_CHARACTERS = 3_500
+"""The maximum length of the cookie's value. Browsers limit a cookie to about 4 KB."""
 
 
 class Visit(NamedTuple):
-    """One visit to the provider.
+    """A sign-in in progress. The protocol's state, nonce and PKCE verifier are all derived from its secret.
 
     Attributes:
-        secret: known to this browser and this server only.
-        there: the path to go to afterwards.
-        dropped: how many optional scopes are left out, because the provider rejected the visits before this one.
+        secret: a random value that only this browser and this server know.
+        there: the path to redirect to after the sign-in.
+        dropped: how many optional scopes to omit, because the provider has rejected earlier requests with them.
     """
 
     secret: str
@@ -31,12 +37,12 @@ class Visit(NamedTuple):
 
     @property
     def state(self) -> str:
-        """Comes back with the browser: the answer is for this visit."""
+        """The OAuth ``state``. The provider's redirect echoes it, which ties the redirect to this sign-in."""
         return self._part("state")
 
     @property
     def nonce(self) -> str:
-        """Comes back in the ID token: it was made for this visit."""
+        """The ``nonce``. The ID token contains it, which ties the token to this sign-in."""
         return self._part("nonce")
 
     @property
@@ -46,47 +52,54 @@ class Visit(NamedTuple):
 
     @property
     def challenge(self) -> str:
-        """What the provider may know of the verifier beforehand."""
+        """The PKCE code challenge: the hash of `verifier`, which the provider receives when the sign-in begins."""
         return _text(hashlib.sha256(self.verifier.encode()).digest())
 
-    def _part(self, name: str) -> str:
-        return _text(hashlib.sha256(f"{name} {self.secret}".encode()).digest())
+    def _part(self, purpose: str) -> str:
+        """Derive a value from the secret. It reveals neither the secret nor the values for other purposes."""
+        return _text(hashlib.sha256(f"{purpose} {self.secret}".encode()).digest())
 
 
 class Visits:
-    """Keeps visits in cookies, which unlike those of sessions come along when the provider sends a browser back.
+    """Stores a `Visit` in a cookie.
+
+    The cookie is ``SameSite=Lax``. So unlike the session cookie, it is sent when the provider redirects the browser
+    back.
 
     Args:
-        secure: whether browsers reach the server by https.
-        port: of the server; cookies are shared by all ports of a host.
-        suffix: of the cookie's name, for a server under a path.
+        secure: whether browsers reach the server over https.
+        port: the server's port. It is part of the cookie's name over http, because all ports of a host share cookies.
+        suffix: appended to the cookie's name, to separate servers under different paths of a host.
     """
 
     def __init__(self, *, secure: bool, port: int, suffix: str) -> None:
         self._name = f"__Host-osp_visit{suffix}" if secure else f"osp_visit_{port}{suffix}"
         self._cookie: dict[str, Any] = {"path": "/", "secure": secure, "httponly": True, "samesite": "lax"}
 
-    def begin(self, there: str, dropped: int = 0) -> Visit:
-        """A new visit."""
-        return Visit(Ids().secret(), there if len(there) < _COOKIE_CHARACTERS // 2 else "/", dropped)
+    def begin(self, next_path: str, dropped_scopes: int = 0) -> Visit:
+        """Return a new `Visit` with a random secret. A `next_path` that is too long for the cookie becomes ``/``."""
+        return Visit(Ids().secret(), next_path if len(next_path) < _COOKIE_CHARACTERS // 2 else "/", dropped_scopes)
 
-    def keep(self, visit: Visit, response: Response) -> None:
-        """Give it to the browser."""
-        value = f"{visit.secret}.{_text(visit.there.encode())}.{visit.dropped}"
+    def keep(self, flow: Visit, response: Response) -> None:
+        """Set the cookie on a response. Its value is the three fields joined by dots, with the path in base64."""
+        value = f"{flow.secret}.{_text(flow.there.encode())}.{flow.dropped}"
         response.set_cookie(self._name, value, max_age=_MAX_AGE_S, **self._cookie)
 
     def find(self, connection: HTTPConnection) -> Visit | None:
-        """The visit of a browser that comes back; None if it began none, or too long ago."""
+        """Return the `Visit` in a request's cookie; None if the cookie is missing, has expired or is malformed.
+
+        The browser controls the cookie, so the caller must check that the path is local before it redirects there.
+        """
         secret, _, rest = connection.cookies.get(self._name, "")[:_COOKIE_CHARACTERS].partition(".")
-        there, _, dropped = rest.partition(".")
+        encoded_path, _, dropped_scopes = rest.partition(".")
         try:
-            path = urlsafe_b64decode(there + "=" * (-len(there) % 4)).decode()
-            return Visit(secret, path, abs(int(dropped or 0))) if secret else None
+            path = urlsafe_b64decode(encoded_path + "=" * (-len(encoded_path) % 4)).decode()
+            return Visit(secret, path, abs(int(dropped_scopes or 0))) if secret else None
         except ValueError:
             return None
 
     def end(self, response: Response) -> None:
-        """Let the browser forget it."""
+        """Delete the cookie."""
         response.delete_cookie(self._name, **self._cookie)
 
 
