@@ -91,7 +91,7 @@ async def today_page(request: Request, state: RequestState, principal: Reader) -
     (open_requests, has_more_requests), *own_results = await asyncio.gather(
         *(eligibility.oldest(state, person) for person in people)
     )
-    own_requests = [request for requests, _ in own_results for request in requests]
+    own_requests = [own_request for requests, _ in own_results for own_request in requests]
     overview = Overview(
         workers=workers,
         incidents=incidents,
@@ -103,7 +103,7 @@ async def today_page(request: Request, state: RequestState, principal: Reader) -
         open_requests=len(open_requests),
         has_more_requests=has_more_requests,
         mine=len(own_requests),
-        oldest=min((request.opened_at for request in open_requests), default=None),
+        oldest=min((open_request.opened_at for open_request in open_requests), default=None),
         working=figures.in_progress,
     )
     may_steer = principal.may(Permission.STEER)
@@ -121,7 +121,7 @@ async def today_page(request: Request, state: RequestState, principal: Reader) -
         reasons=reasons,
         other_reasons=len(failures.items) - len(reasons),
         asked=sorted(open_requests, key=eligibility.urgency)[:_REQUESTS],
-        mine={request.id for request in own_requests},
+        mine={own_request.id for own_request in own_requests},
         soon=current_time + timedelta(hours=1),
         may_steer=may_steer,
     )
