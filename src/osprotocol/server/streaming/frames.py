@@ -1,4 +1,11 @@
-"""The frames of a live stream: server-sent events, encoded once for all streams."""
+"""Encodes events, log lines and parts as frames of server-sent events.
+
+A *frame* is one message on the wire, such as ``id: 7``, ``data: {...}`` and a blank line. A client that reconnects
+sends the last id that it received as ``Last-Event-ID``. A *chunk* is the frames that are written together.
+
+The hub (`hub.py`) wraps each event in an `Entry` and groups them in a `Batch`. Both cache their bytes, so that many
+streams (`stream.py`) can send the same events without encoding them again.
+"""
 
 from __future__ import annotations
 
@@ -17,16 +24,20 @@ from osprotocol.server.auth.redaction import redact_event
 from osprotocol.server.auth.scope import Scope, may_reference_other_runs
 
 HEARTBEAT = b": still here\n\n"
+"""A comment frame, which clients ignore. It keeps an idle connection open."""
 MEDIA_TYPE = "text/event-stream"
 
 
 class Entry:
-    """One event, ready to be sent. It is encoded once, and once more if a viewer needs it fully redacted.
+    """An event with its cached JSON, in which secrets with a known format, such as API keys, are already masked.
+
+    Users who have only the viewer role get a second, fully redacted JSON, which is built on first use.
 
     Attributes:
-        cursor: the position from which a stream of all runs resumes.
-        number: the position from which the stream of its run resumes.
-        has_preview: whether it holds the preview of a large value that API clients get in full.
+        cursor: the event's position among the events of all runs; the frame id in a stream of all runs.
+        number: the event's position in its run; the frame id in a stream of that run.
+        run_id: the id of the event's run; empty if the run was deleted.
+        has_preview: whether the JSON has only a preview of a large value, which `whole_frame` would load.
     """
 
     __slots__ = ("_annexes", "_json", "_viewer_json", "cursor", "has_preview", "number", "run_id", "status", "type")
@@ -40,17 +51,22 @@ class Entry:
 
     @property
     def size(self) -> int:
-        """The size of its JSON, in bytes."""
+        """The size of the event's JSON, in bytes."""
         return len(self._json)
 
     async def scoped(self, scope: Scope) -> Entry:
-        """Return the event as a principal who is limited to some workflows may see it."""
+        """Return the entry without its data about workflows that the scope's user may not see."""
         if not may_reference_other_runs(self.type):
             return self
         return Entry(await scope.event(self._event()))
 
     def frame(self, *, of_run: bool, fully: bool) -> bytes:
-        """Return the frame for a stream of one run, or of all runs; `fully` redacts it for viewers."""
+        """Return the event's frame.
+
+        Args:
+            of_run: whether the stream is for a single run, so that the frame id is `number` instead of `cursor`.
+            fully: whether to redact for a user who has only the viewer role.
+        """
         data = self._json
         if fully:
             if self._viewer_json is None:
@@ -64,6 +80,7 @@ class Entry:
         return self._to_frame(json_of(await engine.whole(event)), of_run)
 
     def _event(self) -> Event:
+        """Rebuild the event from the cached JSON."""
         return Event.model_validate_json(self._json).model_copy(update={"_annexes": self._annexes})
 
     def _to_frame(self, data: bytes, of_run: bool) -> bytes:
@@ -71,11 +88,12 @@ class Entry:
 
 
 class Batch:
-    """Events that are sent together, as bytes that all streams share.
+    """Events that are sent together. All streams that receive the batch share its encoded chunks.
 
     Attributes:
-        size: of their JSON, in bytes.
-        has_previews: whether any of them `has_preview`.
+        entries: the events, oldest first.
+        size: the total size of the events' JSON, in bytes.
+        has_previews: whether any entry has only a preview of a large value.
     """
 
     def __init__(self, entries: list[Entry]) -> None:
@@ -95,8 +113,9 @@ class Batch:
 
 def log_frames(run_id: str, lines: Iterable[LogLine]) -> bytes:
     """Return frames for a run's log lines. They have no id, so that only events set where a stream resumes."""
-    run = b',"runId":%b}' % to_json(run_id)
-    return b"".join([b"event: log\ndata: %b%b\n\n" % (json_of(line)[:-1], run) for line in lines])
+    # A log line has no field for its run, so this suffix replaces the closing brace of each line's JSON.
+    run_id_suffix = b',"runId":%b}' % to_json(run_id)
+    return b"".join([b"event: log\ndata: %b%b\n\n" % (json_of(line)[:-1], run_id_suffix) for line in lines])
 
 
 def part_frame(part: Part) -> bytes:
@@ -105,10 +124,10 @@ def part_frame(part: Part) -> bytes:
 
 
 def item_frames(items: Iterable[StreamItem]) -> bytes:
-    """Return frames for items of a run's stream, with their cursors as ids."""
+    """Return frames for the items of `Execution.stream`, with their cursors as ids."""
     return b"".join([b"id: %b\ndata: %b\n\n" % (item.cursor.encode(), json_of(item)) for item in items])
 
 
 def control_frame(name: str, **fields: Any) -> bytes:
-    """Return the control frame ``end`` or ``reset``."""
+    """Return a frame that ends a stream: ``end`` if the run has ended, or ``reset`` if the stream cannot continue."""
     return b"event: %b\ndata: %b\n\n" % (name.encode(), to_json(fields))

@@ -1,7 +1,11 @@
-"""`Hub`: one reader of the events of all runs, for any number of live streams.
+"""Reads the events of all runs once, and distributes them to any number of live streams.
 
-Each event is encoded once for all streams. An idle hub publishes an event at once; under load it publishes at most
-every `Pace.batch_s`.
+Without the hub, each stream would read and encode the same events. A route calls `Hub.subscribe`, the hub puts batches
+of new events into the `Subscription`, and the response (`stream.py`) sends them and finally calls `Hub.unsubscribe`. An
+idle hub publishes an event immediately; under load, it publishes at most every `Pace.batch_s`.
+
+The hub does not filter by permissions when it publishes. Each stream does that for its *principal* (the authenticated
+caller), with `Hub.visible_events` and `Hub.scope_of`. A *cursor* is an event's position among the events of all runs.
 """
 
 from __future__ import annotations
@@ -26,7 +30,9 @@ from osprotocol.server.streaming.subscription import Subscription
 
 _MAX_CACHED_RUNS = 10_000
 _READ_RETRY_S = 1.0
+"""The delay before the hub reads again after an error."""
 _RETRY_AFTER_S = 5
+"""The ``Retry-After`` for a client that is rejected because too many streams are open."""
 
 E = TypeVar("E", Entry, Event)
 
@@ -74,8 +80,11 @@ class Hub:
         self.resets = 0
         self._subscriptions: set[Subscription] = set()
         self._workflow_by_run: dict[str, str] = {}
+        """A cache for `visible_events`, by run id. When it is full, the oldest entry is evicted."""
         self._head = 0
+        """The cursor of the newest event that the hub has read, or at which it began to read."""
         self._pending: list[Entry] = []
+        """The events that have been read but not yet published."""
         self._flush_handle: asyncio.Handle | None = None
         self._flushed_at = 0.0
         self._reader_task: asyncio.Task[None] | None = None
@@ -92,25 +101,27 @@ class Hub:
 
         Args:
             principal: the subscriber.
-            run_id: limits it to one run, which the principal must be allowed to see.
+            run_id: the only run to follow, or None for all runs. The caller must check that the principal may see it.
 
         Raises:
             TooManyRequestsError: the limit on open streams is reached, for this person or in total.
         """
-        own_count = sum(1 for one in self._subscriptions if one.principal.name == principal.name)
+        user_stream_count = sum(1 for existing in self._subscriptions if existing.principal.name == principal.name)
         if len(self._subscriptions) >= self._settings.streams:
             limit = f"at most {self._settings.streams}, set by 'osp serve --streams'"
             raise TooManyRequestsError(f"live streams ({limit})", _RETRY_AFTER_S)
-        if own_count >= self._settings.streams_per_person:
+        if user_stream_count >= self._settings.streams_per_person:
             limit = f"at most {self._settings.streams_per_person}, set by 'osp serve --streams-per-person'"
             raise TooManyRequestsError(f"live streams of {principal.name} ({limit})", _RETRY_AFTER_S)
         subscription = Subscription(principal, run_id)
+        # Add the subscription before the await below, so that concurrent calls count it against the limits.
         self._subscriptions.add(subscription)
         try:
             head = await self.newest_cursor() if self._reader_task is None else 0
         except BaseException:
             self.unsubscribe(subscription)
             raise
+        # During the await, the hub may have closed, or another call may have started the reader.
         if self._is_closed:
             subscription.finish()
         elif self._reader_task is None:
@@ -129,8 +140,9 @@ class Hub:
 
     async def newest_cursor(self) -> int:
         """Return the cursor of the newest event of any run, or 0."""
-        found = await self._engine.read_events(None, 0, -1)
-        return found[-1].cursor if found else 0
+        # None means all runs, and a negative limit selects the newest events.
+        events = await self._engine.read_events(None, 0, -1)
+        return events[-1].cursor if events else 0
 
     async def close(self) -> None:
         """End every stream; browsers and clients reconnect to the next server."""
@@ -141,13 +153,15 @@ class Hub:
             await asyncio.gather(self._reader_task, return_exceptions=True)
 
     def _finish_all(self) -> None:
+        """Signal every stream to end. `app.py` also registers this for database failovers."""
         for subscription in self._subscriptions:
             subscription.finish()
 
     async def _read_loop(self) -> None:
+        """Follow the engine's events until the task is cancelled or the engine closes, retrying after errors."""
         while True:
             try:
-                # The head is read again, so that the engine notices if a failover loses it.
+                # Start one event before the head, so that the engine notices if a failover has lost that event.
                 events = cast(AsyncGenerator[Event, None], self._engine.events(None, max(0, self._head - 1)))
                 async with aclosing(events):
                     async for event in events:
@@ -159,10 +173,11 @@ class Hub:
             except Exception as error:  # noqa: BLE001 - no error may end the reader
                 self.errors.report("cannot read events, trying again", error)
                 if isinstance(error, StoreError):
-                    self._finish_all()  # events may be lost; the position of a client is checked when it reconnects
+                    self._finish_all()  # events may be lost; a reconnect checks the client's position
                 await asyncio.sleep(_READ_RETRY_S)
 
     def _enqueue(self, event: Event) -> None:
+        """Add an event to the next batch, and schedule `_flush` unless it is already scheduled."""
         self._head = event.cursor
         try:
             self._pending.append(Entry(event))
@@ -175,13 +190,17 @@ class Hub:
             self._flush_handle = loop.call_soon(self._flush) if wait_s <= 0 else loop.call_later(wait_s, self._flush)
 
     def _flush(self) -> None:
+        """Publish the pending events. Subscriptions to the same run share a batch, as do those to all runs."""
         entries, self._pending, self._flush_handle = self._pending, [], None
         self._flushed_at = monotonic_s()
         entries_by_run = {subscription.run_id: list[Entry]() for subscription in self._subscriptions}
         for entry in entries:
             if entry.run_id in entries_by_run:
                 entries_by_run[entry.run_id].append(entry)
-        batch_by_run = {run_id: Batch(own) for run_id, own in {**entries_by_run, None: entries}.items() if own}
+        # The key None stands for subscriptions to all runs, which get every entry.
+        batch_by_run = {
+            run_id: Batch(selected) for run_id, selected in {**entries_by_run, None: entries}.items() if selected
+        }
         for subscription in self._subscriptions:
             if subscription.run_id in batch_by_run:
                 subscription.put(batch_by_run[subscription.run_id])
@@ -192,13 +211,15 @@ class Hub:
 
     async def visible_events(self, principal: Principal, events: Iterable[E]) -> list[E]:
         """Return the events that a principal may see. Events about deleted runs are omitted."""
-        found = [event for event in events if event.run_id]
+        with_run = [event for event in events if event.run_id]
+        # None means that the principal may see all workflows.
         if principal.workflows is None:
-            return found
-        workflow_by_run = {run_id: await self._workflow_of(run_id) for run_id in {event.run_id for event in found}}
-        return [event for event in found if workflow_by_run[event.run_id] in principal.workflows]
+            return with_run
+        workflow_by_run = {run_id: await self._workflow_of(run_id) for run_id in {event.run_id for event in with_run}}
+        return [event for event in with_run if workflow_by_run[event.run_id] in principal.workflows]
 
     async def _workflow_of(self, run_id: str) -> str | None:
+        """Return the name of a run's workflow; None if the run was deleted."""
         if run_id not in self._workflow_by_run:
             try:
                 self._workflow_by_run[run_id] = (await self._engine.get(run_id)).read().workflow

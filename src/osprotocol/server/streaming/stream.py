@@ -1,6 +1,12 @@
-"""`EventStream`: the response to a request for server-sent events.
+"""The responses that stream a run, or all runs, as server-sent events.
 
-It first sends the events that the client missed, read from the store in pages, then those that the hub publishes.
+`routes/events.py` subscribes to the hub, and then returns an `EventStream`. The stream first *catches up*: it reads the
+events that the client lacks from the store, in pages. Then it goes *live*, and sends the batches that the hub has put
+into its subscription. Because the subscription comes first, no event is missed, and `_unsent` drops the events that
+arrive both ways.
+
+A stream of a single run also sends the run's log lines and parts. A *chunk* is the bytes of one write, and the
+*principal* is the authenticated caller. `frames.py` has the wire format.
 """
 
 from __future__ import annotations
@@ -36,9 +42,13 @@ from osprotocol.server.streaming.hub import Hub
 from osprotocol.server.streaming.subscription import Subscription
 
 _PAGE = 200
+"""How many events or log lines are read from the store at a time."""
 _STUCK_S = 10.0
+"""How long a stream that is ending waits for the client to accept the remaining data."""
 _PREAMBLE = b"retry: 1000\n\n"
+"""Makes a browser's ``EventSource`` wait one second before it reconnects."""
 _HEADERS = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}
+"""``X-Accel-Buffering`` keeps nginx from buffering the stream."""
 
 
 class _TooSlowError(Exception):
@@ -50,14 +60,16 @@ class EventStream(Response):
 
     Args:
         hub: the source of live events.
-        engine: the source of missed events.
-        subscription: selects the events.
-        rights_change: returns when the principal may no longer read, or may read something other than before.
-        is_unchanged: checks, before each chunk is sent, that the principal's permissions are still the same.
-        after: number (one run) or cursor (all runs) of the last event that the client has.
-        status: of the run, if the stream is for one run.
-        logs_after: number of the last line of the run's log that the client has.
-        previews: send a preview of every value over 64 KiB.
+        engine: the principal's `ScopedEngine`, the source of stored events, log lines and parts.
+        subscription: the stream's buffer at the hub. The stream unsubscribes when it ends.
+        rights_change: waits until the principal's credentials become invalid or its rights change.
+        is_unchanged: returns whether the principal's rights are still the same. It is called before each chunk is sent.
+        after: the position of the last event that the client has: its number in a stream of one run, and otherwise its
+            cursor.
+        status: the run's current status; None for a stream of all runs.
+        logs_after: the number of the last log line that the client has.
+        previews: whether to send only a preview of every value over 64 KiB. Otherwise, values up to 1 MiB are sent in
+            full.
     """
 
     media_type = MEDIA_TYPE
@@ -75,6 +87,7 @@ class EventStream(Response):
         *,
         previews: bool = False,
     ) -> None:
+        # `Response.__init__` is skipped, because it would render a body and set Content-Length.
         self.status_code = 200
         self.background: BackgroundTask | None = None
         self._hub = hub
@@ -83,6 +96,7 @@ class EventStream(Response):
         self._run_id = subscription.run_id
         self._scope = hub.scope_of(subscription.principal)
         self._fully = sees_redacted(subscription.principal)
+        """Whether to redact fully, because the principal has only the viewer role."""
         self._rights_change = rights_change
         self._is_unchanged = is_unchanged
         self._after = after
@@ -93,19 +107,21 @@ class EventStream(Response):
         self.init_headers(_HEADERS)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Send until either side ends the stream."""
+        """Send the response until either side ends the stream. Starlette calls this as an ASGI application."""
         coroutines = (
             self._send_all(send),
             _wait_for_disconnect(receive),
             self._rights_change(),
             self._subscription.finished.wait(),
         )
-        tasks = sending, disconnected, rights_changed, _ = [start_task(one) for one in coroutines]
+        tasks = sending, disconnected, rights_changed, _ = [start_task(coroutine) for coroutine in coroutines]
         try:
             await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             self._subscription.finish()
-            # A client that has stopped reading never receives the end, and its slot must be freed.
+            # Let the sender finish, but not forever. A client that has stopped reading blocks it, and the stream would
+            # keep counting against the limit on open streams.
             await asyncio.wait((sending, disconnected), timeout=_STUCK_S, return_when=asyncio.FIRST_COMPLETED)
+            # Raise the error of a task that has failed.
             for task in (sending, rights_changed):
                 if task.done():
                     task.result()
@@ -116,6 +132,7 @@ class EventStream(Response):
             await asyncio.gather(*tasks, return_exceptions=True)
 
     async def _send_all(self, send: Send) -> None:
+        """Send the whole response. For a single run, a second task sends the run's parts concurrently."""
         await send({"type": "http.response.start", "status": 200, "headers": self.raw_headers})
         await send({"type": "http.response.body", "body": _PREAMBLE, "more_body": True})
         if self._run_id is not None:
@@ -128,13 +145,14 @@ class EventStream(Response):
         await send({"type": "http.response.body", "body": b"", "more_body": False})
 
     async def _send(self, send: Send, chunk: bytes) -> None:
+        """Send a chunk, or end the stream instead if the principal's rights have changed."""
         if await self._is_unchanged():
             await send({"type": "http.response.body", "body": chunk, "more_body": True})
         else:
             self._subscription.finish()
 
     async def _send_parts(self, run_id: str, send: Send) -> None:
-        """Send the parts that the run's steps emit, at the client's pace; those that it is too slow for are dropped."""
+        """Send the parts that the run's steps emit. If the client is too slow, parts are dropped."""
         try:
             async for parts in cast(ScopedEngine, self._engine).part_batches(run_id):
                 self._hub.sent += len(parts)
@@ -151,6 +169,7 @@ class EventStream(Response):
                 yield chunk
             sent_at = monotonic_s()
             async for chunk in self._live_of_all() if self._run_id is None else self._live_of_run(self._run_id):
+                # The live generators yield an empty chunk when they have nothing to send, which allows for a heartbeat.
                 if chunk or monotonic_s() - sent_at >= self._hub.pace.heartbeat_s:
                     yield chunk or HEARTBEAT
                     sent_at = monotonic_s()
@@ -164,12 +183,13 @@ class EventStream(Response):
             yield control_frame("reset", reason="unavailable")
 
     async def _catch_up(self) -> AsyncIterator[bytes]:
-        """Yield the stored events after the last one that the client has."""
+        """Yield the stored events that the client lacks, until the subscription can take over."""
         while not self._subscription.finished.is_set():
             started_s = monotonic_s()
             events = await self._engine.read_events(self._run_id, self._after, _PAGE)
             batch = await self._unsent(Batch([Entry(event) for event in events]))
             chunks = self._frames(batch)
+            # Build the first chunk before taking the time, so that `took_s` includes encoding but not sending.
             first = await anext(chunks)
             took_s = monotonic_s() - started_s
             if first:
@@ -177,8 +197,8 @@ class EventStream(Response):
             async for chunk in chunks:
                 yield chunk
             if len(events) == _PAGE:
-                # Neither reading the file nor sending to a fast client suspends, so a long history would block the
-                # event loop. With this pause it takes half of the loop's time.
+                # Neither reading from SQLite nor sending to a fast client suspends this task, so a long history would
+                # block the event loop. Sleeping as long as the page took limits it to half of the loop's time.
                 await asyncio.sleep(took_s)
             elif self._subscription.go_live():
                 return
@@ -191,6 +211,8 @@ class EventStream(Response):
 
     async def _live_of_run(self, run_id: str) -> AsyncIterator[bytes]:
         """Yield the run's events and new log lines from now on, until it ends. A chunk may be empty."""
+        # Log lines do not pass through the hub, so they are polled: often while the run is active, and rarely while it
+        # is idle. The first poll is immediate.
         pace, polled_at, poll_s = self._hub.pace, 0.0, 0.0
         while self._status not in FINAL_STATUSES:
             if self._subscription.finished.is_set():
@@ -200,34 +222,45 @@ class EventStream(Response):
                 yield chunk
             if monotonic_s() - polled_at >= poll_s:
                 polled_at = monotonic_s()
-                lines = await self._new_log_frames(run_id)
-                poll_s = pace.log_s if lines or self._status is RunStatus.IN_PROGRESS else pace.idle_log_s
-                yield lines
+                log_chunk = await self._new_log_frames(run_id)
+                poll_s = pace.log_s if log_chunk or self._status is RunStatus.IN_PROGRESS else pace.idle_log_s
+                yield log_chunk
+        # The run has ended. Send its last log lines, which are stored with a short delay, and its last parts before the
+        # end frame.
         await asyncio.sleep(pace.end_s)
-        while lines := await self._new_log_frames(run_id):
-            yield lines
+        while log_chunk := await self._new_log_frames(run_id):
+            yield log_chunk
         if self._parts_task is not None:
             await asyncio.wait((self._parts_task,))
         yield control_frame("end", status=self._status)
 
     async def _next(self, timeout_s: float) -> Batch:
-        """Return the next batch of events, or an empty one after the timeout."""
+        """Return the unsent events of the next published batch; an empty batch after the timeout.
+
+        Raises:
+            _TooSlowError: the subscription's buffer has overflowed.
+        """
         batch = await self._subscription.next(timeout_s)
         if self._subscription.is_behind:
             raise _TooSlowError
         return Batch([]) if batch is None else await self._unsent(batch)
 
     async def _unsent(self, batch: Batch) -> Batch:
-        """Return the events that the client does not have yet and that the principal may see, and advance past them."""
+        """Return the events of a batch that the client lacks and that the principal may see.
+
+        This also advances `_after` past the batch and updates `_status`, so the caller must send the result.
+        """
         of_run, principal = self._run_id is not None, self._subscription.principal
         position = attrgetter("number" if of_run else "cursor")
         if not batch.entries or position(batch.entries[-1]) <= self._after:
             return Batch([])
-        before, self._after = self._after, position(batch.entries[-1])
-        if position(batch.entries[0]) <= before or principal.workflows is not None:
+        previous_after, self._after = self._after, position(batch.entries[-1])
+        # Build a new batch only if some events were already sent, or the principal is limited to certain workflows.
+        # Otherwise keep the hub's batch, whose encoded bytes are shared with other streams.
+        if position(batch.entries[0]) <= previous_after or principal.workflows is not None:
             batch = Batch(
                 await self._hub.visible_events(
-                    principal, [entry for entry in batch.entries if position(entry) > before]
+                    principal, [entry for entry in batch.entries if position(entry) > previous_after]
                 )
             )
         if principal.workflows is not None:
@@ -238,7 +271,11 @@ class EventStream(Response):
         return batch
 
     async def _frames(self, batch: Batch) -> AsyncIterator[bytes]:
-        """Yield at least one chunk, which may be empty. Large values are read one at a time, at the client's pace."""
+        """Yield a batch as at least one chunk, which may be empty.
+
+        If large values must be loaded, each event is a chunk of its own, so that only one such value is in memory at a
+        time.
+        """
         of_run = self._run_id is not None
         if self._previews or not batch.has_previews:
             yield batch.chunk(of_run=of_run, fully=self._fully)
@@ -252,7 +289,7 @@ class EventStream(Response):
                 yield entry.frame(of_run=of_run, fully=self._fully)
 
     async def _new_log_frames(self, run_id: str) -> bytes:
-        """Return frames for the new lines of the run's log."""
+        """Return frames for the next page of the run's unsent log lines; empty if there are none."""
         lines = await self._engine.logs(run_id, self._logs_after, _PAGE)
         if lines:
             self._logs_after = lines[-1].number
@@ -261,19 +298,27 @@ class EventStream(Response):
 
 
 class ItemStream(EventStream):
-    """Sends the items of `Execution.stream` after `cursor`, at the client's pace. It ends like a stream of events."""
+    """Sends the items of `Execution.stream`: a run's parts, requests, outcomes, state and end.
+
+    This class reuses the lifecycle and the rights checks of `EventStream`, but not its events. `_send_parts` sends all
+    items, and `_chunks` only adds heartbeats. The subscription only counts against the limit on open streams and
+    signals the end. The route sets `cursor` and `waits` after construction.
+    """
 
     cursor: str | None = None
+    """The cursor of the last item that the client has; None to start from the beginning."""
     waits = True
-    """Whether it waits for further items."""
+    """Whether to wait for further items. If false, the response ends after the items that already exist."""
 
     async def _send_parts(self, run_id: str, send: Send) -> None:
+        """Send the items, and an ``end`` frame if the run has ended. Then end the stream."""
         try:
             async with aclosing(self._engine.stream_items(run_id, self.cursor)) as batches:
                 async for items in batches:
                     self._hub.sent += len(items)
                     if items:
                         await self._send(send, item_frames(items))
+                    # An empty batch means that there are no more items for now.
                     if self._subscription.finished.is_set() or not (items or self.waits):
                         return
             await self._send(send, control_frame("end", status=(await self._engine.get(run_id)).status))
@@ -285,6 +330,7 @@ class ItemStream(EventStream):
             self._subscription.finish()
 
     async def _chunks(self) -> AsyncIterator[bytes]:
+        """Yield heartbeats until the stream ends."""
         while not self._subscription.finished.is_set():
             try:
                 await asyncio.wait_for(self._subscription.finished.wait(), self._hub.pace.heartbeat_s)

@@ -1,4 +1,11 @@
-"""`Subscription`: the bounded buffer of events that wait to be sent on one live stream."""
+"""The bounded buffer between the hub and a single live stream.
+
+The hub (`hub.py`) calls `put` and never waits, so a slow client cannot delay other streams. The stream (`stream.py`)
+first reads older events from the store, then calls `go_live`, and from then on takes batches with `next`.
+
+If the buffer overflows before `go_live`, the stream reads the dropped events from the store. If it overflows
+afterwards, the client is too slow, and the stream ends.
+"""
 
 from __future__ import annotations
 
@@ -17,8 +24,8 @@ class Subscription:
     """One stream's subscription to the hub.
 
     Attributes:
-        principal: the subscriber.
-        run_id: the run, if the stream is for one run.
+        principal: the authenticated user or token that reads the stream.
+        run_id: the run that the stream follows; None for all runs.
         is_live: whether the stream has caught up with the store, and waits for new events.
         is_behind: whether the buffer overflowed, so that events are missing from it.
         finished: set when the stream has to end.
@@ -38,10 +45,10 @@ class Subscription:
         if self.is_behind:
             return
         self._buffer.append(batch)
-        events = sum(len(one.entries) for one in self._buffer)
+        event_count = sum(len(buffered.entries) for buffered in self._buffer)
         # A single batch of any size does not indicate a slow client.
         if len(self._buffer) > 1 and (
-            events > MAX_BUFFERED_EVENTS or sum(one.size for one in self._buffer) > MAX_BUFFERED_BYTES
+            event_count > MAX_BUFFERED_EVENTS or sum(buffered.size for buffered in self._buffer) > MAX_BUFFERED_BYTES
         ):
             self.is_behind = True
             self._buffer.clear()
@@ -55,12 +62,19 @@ class Subscription:
         self._wakeup.set()
 
     def go_live(self) -> bool:
-        """Mark the stream as caught up. Return False if the buffer overflowed meanwhile: read the store again."""
+        """Mark the stream as caught up with the store, and return True.
+
+        If the buffer has overflowed, clear `is_behind` and return False instead. The caller must then read the store
+        again, and repeat this call.
+        """
         self.is_live, self.is_behind = not self.is_behind, False
         return self.is_live
 
     async def next(self, timeout_s: float) -> Batch | None:
-        """Return the next batch, waiting for it if necessary; None if none arrives."""
+        """Return the next batch, waiting for it if necessary.
+
+        Return None after the timeout, or if `finish` or an overflow interrupts the wait.
+        """
         if not self._buffer:
             self._wakeup.clear()
             with suppress(TimeoutError):
