@@ -1,4 +1,12 @@
-"""Events: pages of them, or a live stream."""
+"""The routes that return events, as pages of JSON or as a live stream of server-sent events.
+
+The ``Accept`` header selects the form. An event has two positions: its *number* within its run, and its *cursor* among
+the events of all runs. Routes for a single run use numbers, and ``/events`` uses cursors. The routes here only set up a
+stream; `streaming/stream.py` sends it.
+
+A route's docstring is its description in the OpenAPI document. `principal` is the authenticated caller; declaring that
+parameter checks the permission.
+"""
 
 from __future__ import annotations
 
@@ -49,28 +57,30 @@ LogsAfter = Annotated[
     ),
 ]
 _ENDED = responses_of(None, status=204)
-"""Only this status keeps an ``EventSource`` from reconnecting."""
+"""Documents the response 204 for a stream that has already ended. It keeps a browser's ``EventSource`` from
+reconnecting."""
 _PAGES_AT_ONCE = 20
+"""How many pages one request reads at most in search of an event that the caller may see."""
 _PAGE_BYTES = 16 * 1_048_576
 """A page ends early when its large values add up to this."""
 
 
 def _fitting(events: list[Event]) -> list[Event]:
-    """The first events, as far as their large values fit into a page."""
+    """Return the leading events whose large values together fit into `_PAGE_BYTES`."""
     sizes = accumulate(whole_bytes(event) for event in events)
     return [event for event, size in zip(events, sizes, strict=True) if size <= _PAGE_BYTES]
 
 
 def _wants_stream(request: Request) -> bool:
-    kinds = [one.partition(";")[0].strip().lower() for one in request.headers.get("accept", "").split(",")]
-    return MEDIA_TYPE in kinds
+    media_types = [entry.partition(";")[0].strip().lower() for entry in request.headers.get("accept", "").split(",")]
+    return MEDIA_TYPE in media_types
 
 
 def _position(last_event_id: str | None, after: int) -> int:
-    """Where a stream goes on.
+    """Return the position after which a stream resumes: the ``Last-Event-ID`` header if present, and otherwise `after`.
 
     Raises:
-        InvalidValueError: the header is no number of ours.
+        InvalidValueError: the header is not a number of at most 16 digits.
     """
     if not last_event_id:
         return after
@@ -80,8 +90,19 @@ def _position(last_event_id: str | None, after: int) -> int:
 
 
 async def _stream(
-    state: ScopedState, request: Request, run: Update | None, newest: int, after: int, logs: int = 0
+    state: ScopedState, request: Request, run: Update | None, newest: int, after: int, logs_after: int = 0
 ) -> Response:
+    """Subscribe to the hub, and return a live stream of events.
+
+    Args:
+        state: the server's state for the caller.
+        request: carries the credentials, which the stream checks again while it runs.
+        run: the run to follow; None for all runs.
+        newest: the position of the newest stored event.
+        after: the position of the last event that the client has.
+        logs_after: the number of the last log line that the client has.
+    """
+    # The client has events that the database lacks, for example after a restore or a failover.
     if after > newest:
         return Response(control_frame("reset", reason="history-gone"), media_type=MEDIA_TYPE)
     authenticator, hub = authenticator_of(request), state.hub
@@ -94,7 +115,7 @@ async def _stream(
         authenticator.watch(request, state.principal),
         after,
         None if run is None else run.status,
-        logs,
+        logs_after,
         previews="return=minimal" in request.headers.get("prefer", ""),
     )
 
@@ -114,17 +135,20 @@ async def list_run_events(
     """List events of a run, oldest first. ``Accept: text/event-stream`` adds live events until the run ends."""
     update, engine = await state.engine.get(run_id), state.engine
     if _wants_stream(request):
-        # A browser's EventSource has no token. Clients with one wait for the frame ``end``.
+        # `update.event` is the number of the run's newest event. A browser's EventSource, which sends no token,
+        # reconnects after the end until it gets 204. Clients with a token expect the frame "end" instead.
         if update.status.is_final and last_event_id == str(update.event) and "authorization" not in request.headers:
             return Response(status_code=204)
         if logs_after is None:
+            # Start after the newest line. A negative limit selects the newest items.
             lines = await engine.logs(update.run_id, 0, -1)
             logs_after = lines[-1].number if lines else 0
         return await _stream(state, request, update, update.event, _position(last_event_id, after), logs_after)
-    found = await engine.read_events(update.run_id, after, -limit if newest else limit)
-    events = found if newest else _fitting(found)
-    more = newest or len(found) == limit or len(events) < len(found)
-    return reply_whole_items(engine, events, str(events[-1].number if events else after) if more else None)
+    stored = await engine.read_events(update.run_id, after, -limit if newest else limit)
+    events = stored if newest else _fitting(stored)
+    # With `newest`, there is always a cursor, so that the client can continue from it with a stream.
+    has_next_cursor = newest or len(stored) == limit or len(events) < len(stored)
+    return reply_whole_items(engine, events, str(events[-1].number if events else after) if has_next_cursor else None)
 
 
 @router.get(
@@ -146,13 +170,15 @@ async def stream_run(
     """
     run, cursor = await state.engine.get(run_id), last_event_id or after
     number = parse_cursor(cursor, run.run_id, run.event).event
+    # If a reconnecting client has already received the event that ended the run, stop it from reconnecting again.
     if last_event_id and run.status.is_final and _wants_stream(request):
         events = await state.engine.read_events(run.run_id, number - 1, 1)
-        if any(one.number == number and one.status in FINAL_STATUSES for one in events):
+        if any(event.number == number and event.status in FINAL_STATUSES for event in events):
             return Response(status_code=204)
     authenticator, hub = authenticator_of(request), state.hub
     rights_change = partial(authenticator.wait_for_rights_change, request, principal, hub.pace.recheck_s)
     subscription = await hub.subscribe(principal, run.run_id)
+    # The last argument, `after`, is unused here, because an `ItemStream` resumes from its `cursor`.
     response = ItemStream(hub, state.engine, subscription, rights_change, authenticator.watch(request, principal), 0)
     response.cursor, response.waits = cursor, _wants_stream(request)
     return response
@@ -173,16 +199,19 @@ async def list_events(
         return await _stream(state, request, None, await state.hub.newest_cursor(), _position(last_event_id, after))
     engine = state.engine
     if newest:
-        found = await engine.read_events(None, 0, -limit)
+        stored = await engine.read_events(None, 0, -limit)
         return reply_whole_items(
-            engine, await state.hub.visible_events(principal, found), str(found[-1].cursor if found else 0)
+            engine, await state.hub.visible_events(principal, stored), str(stored[-1].cursor if stored else 0)
         )
+    # All events of a page may be hidden from the caller. Skip such pages, but only up to a limit, and then return an
+    # empty page with a cursor.
     for _ in range(_PAGES_AT_ONCE):
-        found = await engine.read_events(None, after, limit)
-        fitting = _fitting(found)
+        stored = await engine.read_events(None, after, limit)
+        fitting = _fitting(stored)
         events = await state.hub.visible_events(principal, fitting)
         after = fitting[-1].cursor if fitting else after
-        if len(fitting) == len(found) < limit:
+        # This is the last page and nothing was cut from it, so there is no next cursor.
+        if len(fitting) == len(stored) < limit:
             return reply_whole_items(engine, events)
         if events:
             return reply_whole_items(engine, events, str(after))

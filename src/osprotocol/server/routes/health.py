@@ -1,4 +1,8 @@
-"""Health: whether it runs, whether it can work, what it counts, and the description of this API."""
+"""The routes for monitoring and discovery: liveness, readiness, Prometheus metrics and the OpenAPI document.
+
+The two probes are public, so they return only a status and no details. `create_app` in `app.py` sets up the objects
+that the routes read from ``request.app.state``. The docstrings of routes and models appear in the OpenAPI document.
+"""
 
 from __future__ import annotations
 
@@ -56,13 +60,14 @@ async def get_metrics(
     request: Request, state: RequestState, principal: Annotated[Principal, allow(Permission.READ)]
 ) -> Response:
     """Get metrics in the Prometheus text format."""
+    # Metrics cover all workflows, so a caller who is limited to certain workflows may not read them.
     principal.check_unlimited("see metrics")
     readiness: Readiness = request.app.state.readiness
     problems = await readiness.problems(state.unscoped.engine.problems)
     statistics, diagnostics = await state.engine.statistics(), state.services.diagnostics
-    decisions, survey = await diagnostics.decision_statistics(), await take_survey(state.services.database)
+    decisions, health_snapshot = await diagnostics.decision_statistics(), await take_survey(state.services.database)
     history = await diagnostics.skipping_since(), await diagnostics.duration_buckets()
-    text = request.app.state.metrics.text(statistics, len(problems), decisions, survey, *history)
+    text = request.app.state.metrics.text(statistics, len(problems), decisions, health_snapshot, *history)
     return Response(text, headers={"Content-Type": CONTENT_TYPE})
 
 
@@ -71,5 +76,6 @@ async def get_openapi(
     request: Request, state: RequestState, principal: Annotated[Principal, allow(Permission.READ)]
 ) -> Response:
     """Get the OpenAPI 3.1 description of this API."""
+    # The cached document has no base path, so add the prefix under which this server runs.
     servers = [{"url": state.settings.prefix or "/"}]
     return Response(to_json(request.app.state.description() | {"servers": servers}), media_type=JSON)

@@ -1,4 +1,8 @@
-"""Messages: what comes from outside for the code of runs."""
+"""The routes that send messages to runs.
+
+A *message* is a value from outside that a workflow's code waits for, by name and key. It goes to a single run, or to
+all runs that wait for it. The docstrings of routes and models appear in the OpenAPI document.
+"""
 
 from __future__ import annotations
 
@@ -29,21 +33,27 @@ class Taken(Wire):
 
 
 async def _send(state: ScopedState, call: Call[MessageBody], run_id: str | None) -> Response:
+    """Send a message to a run, or to all runs that wait for it if `run_id` is None.
+
+    `execute_once` (`http/responses.py`) sends it at most once per Idempotency-Key. If the original response was lost, a
+    repeated request reports zero runs.
+    """
     body = call.body
     message = message_of(body.name, body.value, body.key, body.id, state.principal.name)
 
-    async def act() -> Response:
+    async def execute() -> Response:
         return reply(Taken(runs=await state.engine.send(message, run_id)))
 
-    async def again(_: str | None) -> Response:
+    async def rebuild(_: str | None) -> Response:
         return reply(Taken(runs=0))
 
-    return await execute_once(state, call, act, again)
+    return await execute_once(state, call, execute, rebuild)
 
 
 @router.post("/messages", responses=responses_of(Taken, *WRITE_ERRORS))
 async def send_message(state: RequestState, principal: Sender, call: Sent) -> Response:
     """Send a message to all runs that wait for its name and key, now or later."""
+    # The message may reach any workflow, so a caller who is limited to certain workflows may not send it.
     principal.check_unlimited("send messages to any run")
     return await _send(state, call, None)
 
@@ -54,4 +64,5 @@ async def send_message(state: RequestState, principal: Sender, call: Sent) -> Re
 )
 async def send_message_to_run(run_id: str, state: RequestState, principal: Sender, call: Sent) -> Response:
     """Send a message to one run."""
+    # `get` resolves an abbreviated id, and raises if the caller may not see the run.
     return await _send(state, call, (await state.engine.get(run_id)).run_id)

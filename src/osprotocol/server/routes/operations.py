@@ -1,4 +1,13 @@
-"""Operations on many: bulk steering and voting, pruning, workers."""
+"""The routes for operators: controlling many runs, voting on many requests, pruning runs, and managing workers.
+
+A bulk request reports a result for each item, and the failure of one item does not stop the others. The console reuses
+`each`, `steer_named` and `decide`. A route's docstring is its description in the OpenAPI document.
+
+Writes go through `execute_once` in `http/responses.py`. It calls its first function at most once per Idempotency-Key,
+and its second to rebuild a response that was lost or too large to store. But the items of a bulk request are committed
+separately, so each gets its own key, derived from the request's. When an interrupted request is repeated, the items
+that were already done fail with `DuplicateRequestError`, and this module reports their current state instead.
+"""
 
 from __future__ import annotations
 
@@ -41,24 +50,34 @@ router = api_router("operations")
 
 T = TypeVar("T")
 _AT_ONCE = 20
+"""How many items of a bulk request are processed concurrently."""
 
 
 def _reply_removed(removed: Removed) -> Response:
     return reply(removed.model_dump_json(by_alias=True, exclude_defaults=True).encode())
 
 
-async def each(names: Iterable[str], principal: Principal, act: Callable[[str], Awaitable[T]]) -> list[T]:
-    """Do something to each, some at a time; what was done under an Idempotency-Key is not done again."""
-    outer = acting.get()
-    places = asyncio.Semaphore(_AT_ONCE)
+async def each(ids: Iterable[str], principal: Principal, action: Callable[[str], Awaitable[T]]) -> list[T]:
+    """Call `action` concurrently for each distinct id, on behalf of `principal`, and return the results in order.
 
-    async def one(name: str) -> T:
-        key = None if outer is None or outer.reply_key is None else f"{outer.reply_key}\n{name}"
-        async with places:
-            with acting_as(principal, key, "" if outer is None else outer.reply_digest):
-                return await act(name)
+    If the request has an Idempotency-Key, each call gets its own key, with the id appended. The engine then raises
+    `DuplicateRequestError` for an item that an earlier request has already changed.
+    """
+    # `acting` is the context variable in which `acting_as` passes the caller and the Idempotency-Key to the engine.
+    request_actor = acting.get()
+    semaphore = asyncio.Semaphore(_AT_ONCE)
 
-    return list(await asyncio.gather(*(one(name) for name in dict.fromkeys(names))))
+    async def one(item_id: str) -> T:
+        item_key = (
+            None
+            if request_actor is None or request_actor.reply_key is None
+            else f"{request_actor.reply_key}\n{item_id}"
+        )
+        async with semaphore:
+            with acting_as(principal, item_key, "" if request_actor is None else request_actor.reply_digest):
+                return await action(item_id)
+
+    return list(await asyncio.gather(*(one(item_id) for item_id in dict.fromkeys(ids))))
 
 
 @router.post("/runs/bulk", responses=responses_of(BulkResults, *WRITE_ERRORS))
@@ -77,11 +96,13 @@ async def steer_many(
         raise e.InvalidOptionError("cursor", "can only be used with a limit")
 
     async def act() -> Response:
-        ids, following = (body.run_ids, None) if body.run_ids is not None else await _found(state, body)
+        ids, next_cursor = (body.run_ids, None) if body.run_ids is not None else await _found(state, body)
         results = await steer_named(state, body, ids)
+        # Cancelling a parent on an earlier page has cancelled its children too. Report those as cancelled, not as
+        # errors.
         if body.action == "cancel" and body.cursor is not None:
-            results = [await cancelled_with_parent(state.unscoped.engine, one) for one in results]
-        return reply(BulkResults(items=tuple(results), next_cursor=following))
+            results = [await cancelled_with_parent(state.unscoped.engine, result) for result in results]
+        return reply(BulkResults(items=tuple(results), next_cursor=next_cursor))
 
     return await execute_once(state, call, act, _not_again(call))
 
@@ -89,22 +110,30 @@ async def steer_many(
 async def steer_named(
     state: ScopedState, body: BulkBody, run_ids: Sequence[str], again: Sequence[str] = ()
 ) -> list[BulkResult]:
-    """Do to some runs what a body says. A retry or resume goes oldest first; results are in the given order."""
+    """Apply the body's action to the given runs, and return a result for each distinct id, in the given order.
+
+    Retries and resumes are executed oldest first. `again` has the ids of runs to retry even though they were retried
+    before.
+    """
     command = _command_of(body, state.principal.name, again)
-    result_by_id = {one.run_id: one async for one in steer(state.engine, run_ids, command)}
-    repeated = [one.run_id for one in result_by_id.values() if one.code == e.DuplicateRequestError.code]
+    result_by_id = {result.run_id: result async for result in steer(state.engine, run_ids, command)}
+    duplicate_ids = [result.run_id for result in result_by_id.values() if result.code == e.DuplicateRequestError.code]
     result_by_id.update(
-        zip(repeated, await each(repeated, state.principal, partial(_done_before, state, body)), strict=True)
+        zip(duplicate_ids, await each(duplicate_ids, state.principal, partial(_done_before, state, body)), strict=True)
     )
     return [result_by_id[run_id] for run_id in dict.fromkeys(run_ids)]
 
 
 def _command_of(body: BulkBody, by: str, again: Sequence[str] = ()) -> c.ControlCommand:
+    """Return the command for the body's action. `command_with` ignores the options that this command does not have."""
     return ACTION_BY_NAME[body.action].command_with(by=by, again_for=tuple(again), **dict(body))
 
 
 def _not_again(call: Call[Any]) -> Callable[[str | None], Awaitable[Response]]:
-    """What is done to many is not done again: by now a filter may find others."""
+    """Return a rebuild function for `execute_once` that rejects the repeated request.
+
+    A bulk action is not executed again to rebuild its response, because its filter may match other runs by then.
+    """
 
     async def refuse(_: str | None) -> Response:
         raise e.DuplicateRequestError(call.key or "", "was already used, and the response was too large to store")
@@ -113,29 +142,38 @@ def _not_again(call: Call[Any]) -> Callable[[str | None], Awaitable[Response]]:
 
 
 async def _found(state: ScopedState, body: BulkBody) -> tuple[Sequence[str], str | None]:
-    given = dict(body.filter or FilterBody())
+    """Return the ids of the runs that the body's filter selects, and the cursor of the next page, if there is one.
+
+    Without a limit, all matching runs are returned.
+    """
+    filter_fields = dict(body.filter or FilterBody())
     selector = Selector(
-        state.engine, _command_of(body, state.principal.name), Filter(parent_id=given.pop("parent"), **given)
+        state.engine,
+        _command_of(body, state.principal.name),
+        Filter(parent_id=filter_fields.pop("parent"), **filter_fields),
     )
     if body.limit is None:
         return [run.id for run in await selector.all()], None
-    runs, following = await selector.page(body.limit, body.cursor, state.unscoped.engine.find)
-    return [run.id for run in runs], following
+    runs, next_cursor = await selector.page(body.limit, body.cursor, state.unscoped.engine.find)
+    return [run.id for run in runs], next_cursor
 
 
 async def _check_same(state: ScopedState) -> None:
-    """A member was done before the answer to an earlier request of this key was lost: make sure it was this request.
+    """Check that the current item's Idempotency-Key was first used by a request with the same body.
+
+    Call this inside `each`, after an item has turned out to be a duplicate.
 
     Raises:
-        DuplicateRequestError: it was another.
+        DuplicateRequestError: the key was used for a different request.
     """
-    now = acting.get()
-    assert now is not None
-    assert now.reply_key is not None
-    kept = await state.services.idempotency.find_response(now.reply_key)
-    if kept is None or kept.digest != now.reply_digest:
-        key = now.reply_key.split("\n")[2]
-        raise e.DuplicateRequestError(key, "was already used for another request")
+    actor = acting.get()
+    assert actor is not None
+    assert actor.reply_key is not None
+    stored = await state.services.idempotency.find_response(actor.reply_key)
+    if stored is None or stored.digest != actor.reply_digest:
+        # The lines of `reply_key` are the user, the method and path, the client's key, and the item's id.
+        client_key = actor.reply_key.split("\n")[2]
+        raise e.DuplicateRequestError(client_key, "was already used for another request")
 
 
 async def _done_before(state: ScopedState, body: BulkBody, run_id: str) -> BulkResult:
@@ -157,32 +195,34 @@ async def vote_many(
 ) -> Response:
     """Approve or reject many requests. Returns a result for each."""
     body = call.body
-    votes = {one.id: one for one in body.requests}
-    if len(votes) != len(body.requests):
+    vote_by_id = {ballot.id: ballot for ballot in body.requests}
+    if len(vote_by_id) != len(body.requests):
         raise e.InvalidOptionError("requests", "must contain each request only once")
 
     async def act() -> Response:
-        results = await each(votes, principal, lambda request_id: decide(state, body, votes[request_id]))
+        results = await each(vote_by_id, principal, lambda request_id: decide(state, body, vote_by_id[request_id]))
         return reply(BulkVoteResults(items=tuple(results)))
 
     return await execute_once(state, call, act, _not_again(call))
 
 
-async def decide(state: ScopedState, body: BulkVoteBody, one: BulkVote) -> BulkVoteResult:
+async def decide(state: ScopedState, body: BulkVoteBody, ballot: BulkVote) -> BulkVoteResult:
     """Vote on one request as a body says. A refusal is a result too."""
     try:
-        request = await state.engine.find_request(one.id)
-        if is_interrupt(request):  # it may not be a question of yes or no, so a person has to read it
+        request = await state.engine.find_request(ballot.id)
+        if is_interrupt(request):  # a LangGraph interrupt may not be a yes/no question, so a person must read it
             raise e.RequestNotFoundError(request.run_id, request.id, "approval", request.kind)
         try:
-            given = VoteBody(reason=body.reason, seen=one.seen)
-            request = await vote(state, request, body.action == "approve", given)
+            vote_body = VoteBody(reason=body.reason, seen=ballot.seen)
+            request = await vote(state, request, body.action == "approve", vote_body)
         except e.DuplicateRequestError:
+            # An earlier request with the same Idempotency-Key has cast this vote, so report the request's current
+            # status.
             await _check_same(state)
-            request = await state.engine.find_request(one.id)
+            request = await state.engine.find_request(ballot.id)
     except e.OSProtocolError as error:
-        return BulkVoteResult(id=one.id, ok=False, code=error.code, message=str(error))
-    return BulkVoteResult(id=one.id, ok=True, status=request.status)
+        return BulkVoteResult(id=ballot.id, ok=False, code=error.code, message=str(error))
+    return BulkVoteResult(id=ballot.id, ok=True, status=request.status)
 
 
 @router.post("/runs/prune", responses=responses_of(Removed, *WRITE_ERRORS))
@@ -192,6 +232,7 @@ async def prune_runs(
     call: Annotated[Call[PruneBody], json_body(PruneBody)],
 ) -> Response:
     """Delete the final runs that ended before a time, and report which runs remain."""
+    # A caller who is limited to certain workflows may not prune.
     principal.check_unlimited("prune runs")
 
     async def act() -> Response:

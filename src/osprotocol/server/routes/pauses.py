@@ -1,4 +1,8 @@
-"""Pausing and resuming whole queues and workflows."""
+"""The routes that pause and resume a whole queue or workflow. Single runs are paused in `runs.py`.
+
+A route's docstring is its description in the OpenAPI document. Declaring the parameter `principal` checks the caller's
+permission.
+"""
 
 from __future__ import annotations
 
@@ -24,10 +28,14 @@ Reason = Annotated[Call[ReasonBody], json_body(ReasonBody, optional=True)]
 
 
 async def _change(state: ScopedState, call: Call[ReasonBody], kind: PauseKind, name: str, paused: bool) -> Response:
+    """Pause or resume a queue or workflow, at most once per Idempotency-Key, and respond with its `PauseInfo`."""
+
     async def act() -> Response:
         return reply(await state.engine.set_paused(kind, name, paused, call.body.reason, state.principal.name))
 
     async def again(_: str | None) -> Response:
+        # The change was made but its response was lost, so return the current state. This read bypasses the caller's
+        # engine, which would mask secrets, so they are masked here.
         info = await state.unscoped.engine.readers.read(lambda reader: read_pause(reader, kind, name))
         return reply(redact_model(info, fully=False))
 

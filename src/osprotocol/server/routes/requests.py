@@ -1,4 +1,14 @@
-"""Requests: the inbox, votes and answers, and gates put on a run from outside."""
+"""The routes for requests: listing them, answering them, delegating them, and putting gates on runs.
+
+In this module, a `Request` is a run's question to people, not an HTTP request. Its kind is approval, input or
+attention. A client names the request either by its id, or by its run if only one suitable request is open there. An
+*interrupt* is an input request from LangGraph's ``interrupt()``, which may also be answered with approve (True) or
+reject (False). A *gate* is a request that an operator puts on a run from outside.
+
+Writes go through `execute_once` in `http/responses.py`. It calls its first function at most once per Idempotency-Key,
+and its second to rebuild a response that was lost. The console, Slack and the agent endpoints reuse `vote`, `respond`
+or `hand_on`. A route's docstring is its description in the OpenAPI document.
+"""
 
 from __future__ import annotations
 
@@ -68,6 +78,8 @@ _NOT_COUNTED = (
     e.RequestNotFoundError, e.RequestClosedError, e.StaleRequestError, e.NotAnApproverError, e.ChannelNotAllowedError,
     e.VoteConflictError, e.InvalidAnswerError, e.InvalidTransitionError,
 )  # fmt: skip
+"""The errors with which a vote or answer can be rejected. This tuple and the next three only feed the OpenAPI
+document."""
 _VOTING = (*WRITE_ERRORS, *REQUEST_LOOKUP_ERRORS, *_NOT_COUNTED)
 _VOTING_ON_RUN = (*WRITE_ERRORS, *RUN_LOOKUP_ERRORS, *_NOT_COUNTED, e.AmbiguousRequestError)
 _DELEGATING = (
@@ -75,6 +87,7 @@ _DELEGATING = (
     e.InvalidTransitionError,
 )  # fmt: skip
 _OPEN: dict[str, bool | None] = {"true": True, "false": False, "all": None}
+"""`RequestFilter.open` for each value of the query parameter ``open``."""
 
 
 @router.get("/requests", responses=responses_of(Page[Request], *READ_ERRORS, e.InvalidOptionError))
@@ -97,9 +110,9 @@ async def list_inbox(
 ) -> Response:
     """List requests, oldest first."""
     if person is not None and identity(person) != identity(principal.name):
-        principal.check(Permission.AUDIT)  # it tells who is in which group
-    chosen = RequestFilter(_OPEN[open], principal.name if mine else person, kind, run)
-    page = await state.engine.requests(chosen, limit, cursor)
+        principal.check(Permission.AUDIT)  # the result reveals that person's groups
+    request_filter = RequestFilter(_OPEN[open], principal.name if mine else person, kind, run)
+    page = await state.engine.requests(request_filter, limit, cursor)
     return reply_whole_items(state.engine, page.items, page.next_cursor)
 
 
@@ -107,11 +120,13 @@ async def list_inbox(
 async def get_request(request_id: str, state: RequestState, principal: Reader) -> Response:
     """Get a request. The first characters of its id are enough if they are unique."""
     request = await state.engine.whole(await state.engine.find_request(request_id))
+    # `_annex` is the type metadata of an approval's payload or an input's answer. If there is any, it is sent both as
+    # trailing whitespace and in the field "notes".
     if not request._annex:
         return reply(request)
-    name = "payload" if request.kind == "approval" else "answer"
-    value = encode(getattr(request, name)) + request._annex
-    return reply(with_notes(json_of(request) + request._annex.encode(), {f"/{name}": value}))
+    field = "payload" if request.kind == "approval" else "answer"
+    value = encode(getattr(request, field)) + request._annex
+    return reply(with_notes(json_of(request) + request._annex.encode(), {f"/{field}": value}))
 
 
 @router.get(
@@ -128,34 +143,37 @@ async def get_file(request_id: str, sha256: str, state: RequestState, principal:
 
 
 def _answering(state: ScopedState, request: Request) -> _responder.Responder:
-    """What takes the answers to a request that this person has found, without reading its run again."""
+    """Return a `Responder` for the request's run, without reading the run again."""
     return _responder.Responder(state.engine, request.run_id)
 
 
 async def vote(
     state: ScopedState, request: Request, approved: bool, body: VoteBody, *, is_named: bool = True
 ) -> Request:
-    """One person's yes or no, with everything that is checked before it counts.
+    """Approve or reject a request as the caller, and return the updated request.
 
-    If the person has named only the run, the engine chooses an interrupt again: an approval may precede it.
+    Pass ``is_named=False`` if the caller has named only the run. If `request` is an interrupt, the engine then selects
+    the request again when it commits, because an open approval takes precedence over an interrupt.
 
     Raises:
-        RequestError: the vote does not count, and why.
+        RequestError: the vote does not count. The message says why.
     """
-    value = body.value if isinstance(body, ApproveBody) else None
+    edited_payload = body.value if isinstance(body, ApproveBody) else None
     person, responder = state.principal.name, _answering(state, request)
     request_id = request.id if is_named or not is_interrupt(request) else None
-    return await responder.vote(approved, body.reason, request_id, person, body.seen, body.channel, value)
+    return await responder.vote(approved, body.reason, request_id, person, body.seen, body.channel, edited_payload)
 
 
 Act = Callable[[Request], Awaitable[Request]]
+"""Votes on, answers or delegates a request, and returns the updated request."""
 
 
-async def _answered(state: ScopedState, call: Call[Any], request_id: str, act: Act) -> Response:
+async def _answered(state: ScopedState, call: Call[Any], request_id: str, action: Act) -> Response:
+    """Apply `action` to the request with this id, at most once per Idempotency-Key, and respond with the request."""
     request = await state.engine.find_request(request_id)
 
     async def answer() -> Response:
-        return reply(await act(request))
+        return reply(await action(request))
 
     async def again(_: str | None) -> Response:
         return reply(await state.engine.whole(await state.engine.find_request(request.id)))
@@ -164,59 +182,69 @@ async def _answered(state: ScopedState, call: Call[Any], request_id: str, act: A
 
 
 async def _answered_on_run(
-    state: ScopedState, call: Call[Any], run_id: str, kinds: tuple[str, ...], act: Act, value: object = None
+    state: ScopedState, call: Call[Any], run_id: str, kinds: tuple[str, ...], action: Act, value: object = None
 ) -> Response:
-    """As `_answered`, for the only open request of these kinds of a run."""
+    """Like `_answered`, but for the run's only open request of the given kinds.
+
+    `value` is the answer, which can select among several attention requests; see `_only_open`.
+    """
     run_id = (await state.engine.get(run_id)).run_id
 
     async def answer() -> Response:
         try:
             request = await _only_open(state, run_id, kinds, value)
         except successors.REJECTIONS as error:
+            # If the run has ended and another run continues it, name that run in the error.
             await successors.add_successor_note(state.unscoped.engine.readers, error)
             raise
-        return reply(await act(request))
+        return reply(await action(request))
 
     async def again(_: str | None) -> Response:
-        own = [
-            one
-            for one in await _asked(state, run_id, kinds)
-            if state.principal.name in [told.by for told in one.responses] + [told.by for told in one.delegations]
+        # The lost response does not say which request it was, so take the newest that the caller has answered or
+        # delegated.
+        handled_by_caller = [
+            request
+            for request in await _asked(state, run_id, kinds)
+            if state.principal.name
+            in [response.by for response in request.responses] + [delegation.by for delegation in request.delegations]
         ]
-        if not own:
+        if not handled_by_caller:
             raise e.RequestNotFoundError(run_id, "", kinds[0])
-        return reply(await state.engine.whole(own[-1]))
+        return reply(await state.engine.whole(handled_by_caller[-1]))
 
     return await execute_once(state, call, answer, again)
 
 
 async def _asked(state: ScopedState, run_id: str, kinds: tuple[str, ...]) -> list[Request]:
     """Every request of these kinds of a run, oldest first."""
-    engine, chosen = state.engine, RequestFilter(None, run_id=run_id)
-    found = every(lambda cursor: engine.requests(chosen, limits.PAGE_SIZE, cursor))
-    return [request async for request in found if counts_as(request, kinds)]
+    engine, request_filter = state.engine, RequestFilter(None, run_id=run_id)
+    all_requests = every(lambda cursor: engine.requests(request_filter, limits.PAGE_SIZE, cursor))
+    return [request async for request in all_requests if counts_as(request, kinds)]
 
 
 async def _only_open(state: ScopedState, run_id: str, kinds: tuple[str, ...], value: object) -> Request:
-    """The only open request of these kinds of a run.
+    """Return a run's only open request of the given kinds. `value` is the answer that the caller wants to give.
 
     Raises:
-        RequestClosedError: somebody answered the last one before.
-        InvalidTransitionError: the run has ended, and nobody had answered.
-        AmbiguousRequestError, RequestNotFoundError: there are several, or there never was one.
+        AmbiguousRequestError: several such requests are open.
+        RequestClosedError: none is open, and someone has already answered the last one.
+        InvalidTransitionError: the run has ended without an answer.
+        RequestNotFoundError: none is open for any other reason.
     """
-    asked = await _asked(state, run_id, kinds)
-    found = open_requests_for(asked, kinds)
+    requests = await _asked(state, run_id, kinds)
+    candidates = open_requests_for(requests, kinds)
+    # The attention request that holds a restored run accepts only "retry". So that answer selects it, and any other
+    # answer selects the other requests.
     if "attention" in kinds:
-        meant = request_ids_meant_by(value, {one.id: one.payload for one in found})
-        found = [one for one in found if one.id in meant]
-    if len(found) > 1:
-        raise ambiguous_request_error(run_id, found, kinds)
-    if found:
-        return found[0]
+        matching_ids = request_ids_meant_by(value, {request.id: request.payload for request in candidates})
+        candidates = [request for request in candidates if request.id in matching_ids]
+    if len(candidates) > 1:
+        raise ambiguous_request_error(run_id, candidates, kinds)
+    if candidates:
+        return candidates[0]
     status = (await state.engine.get(run_id)).status
-    if asked:
-        last = asked[-1]
+    if requests:
+        last = requests[-1]
         check_not_decided(run_id, status.is_final, last.id, last.status, [response.by for response in last.responses])
     if status.is_final:
         raise e.InvalidTransitionError(run_id, f"answer its {kinds[0]}", status.value)
@@ -226,20 +254,21 @@ async def _only_open(state: ScopedState, run_id: str, kinds: tuple[str, ...], va
 @router.post("/requests/{request_id}/approve", responses=responses_of(Request, *_VOTING))
 async def approve_request(request_id: str, state: RequestState, principal: Answerer, call: Approving) -> Response:
     """Approve a request, or answer an interrupt with ``true``. The voter is the signed-in person."""
-    return await _answered(state, call, request_id, lambda found: vote(state, found, True, call.body))
+    return await _answered(state, call, request_id, lambda request: vote(state, request, True, call.body))
 
 
 @router.post("/requests/{request_id}/reject", responses=responses_of(Request, *_VOTING))
 async def reject_request(request_id: str, state: RequestState, principal: Answerer, call: Rejecting) -> Response:
     """Reject a request, or answer an interrupt with ``false``."""
-    return await _answered(state, call, request_id, lambda found: vote(state, found, False, call.body))
+    return await _answered(state, call, request_id, lambda request: vote(state, request, False, call.body))
 
 
 async def respond(state: ScopedState, request: Request, body: RespondBody) -> Request:
-    """One person's answer.
+    """Answer an input or attention request as the caller, and return the updated request.
 
     Raises:
-        NotPermittedError: that is not for them to answer. RequestError: it does not count, and why.
+        NotPermittedError: the caller lacks the permission for this kind of request.
+        RequestError: the answer does not count. The message says why.
     """
     state.principal.check(permission_to_answer(request.kind))
     return await _answering(state, request).respond(body.value, request.id, state.principal.name, body.seen)
@@ -248,7 +277,7 @@ async def respond(state: ScopedState, request: Request, body: RespondBody) -> Re
 @router.post("/requests/{request_id}/respond", responses=responses_of(Request, *_VOTING))
 async def respond_to_request(request_id: str, state: RequestState, principal: Responder, call: Answered) -> Response:
     """Answer an input or attention request. Attention needs the role operator."""
-    return await _answered(state, call, request_id, lambda found: respond(state, found, call.body))
+    return await _answered(state, call, request_id, lambda request: respond(state, request, call.body))
 
 
 @router.post("/runs/{run_id}/approve", responses=responses_of(Request, *_VOTING_ON_RUN))
@@ -276,10 +305,10 @@ async def respond_to_run(run_id: str, state: RequestState, principal: Responder,
 
 
 async def hand_on(state: ScopedState, request: Request, body: DelegateBody) -> Request:
-    """Let another person answer in somebody's place.
+    """Delegate a request, so that another user may answer in the caller's place, and return the updated request.
 
     Raises:
-        UserNotFoundError, InvalidOptionError, RequestError: it is not possible, and why.
+        UserNotFoundError, InvalidOptionError, RequestError: the request cannot be delegated to that user.
     """
     return await _answering(state, request).delegate(body.to, body.reason, request.id, state.principal.name)
 
@@ -287,7 +316,7 @@ async def hand_on(state: ScopedState, request: Request, body: DelegateBody) -> R
 @router.post("/requests/{request_id}/delegate", responses=responses_of(Request, *_DELEGATING, *REQUEST_LOOKUP_ERRORS))
 async def delegate_request(request_id: str, state: RequestState, principal: Answerer, call: Delegating) -> Response:
     """Let another person answer a request in your place. You can still answer it until that person does."""
-    return await _answered(state, call, request_id, lambda found: hand_on(state, found, call.body))
+    return await _answered(state, call, request_id, lambda request: hand_on(state, request, call.body))
 
 
 @router.post(
@@ -318,14 +347,15 @@ async def reassign_requests(
         )
 
     async def again(_: str | None) -> Response:
-        chosen = RequestFilter(person=body.to)
-        theirs = every(lambda cursor: state.engine.requests(chosen, limits.PAGE_SIZE, cursor))
+        # Approximate the lost response with the open requests that have been reassigned to the recipient.
+        request_filter = RequestFilter(person=body.to)
+        recipient_requests = every(lambda cursor: state.engine.requests(request_filter, limits.PAGE_SIZE, cursor))
         return reply_items(
             [
-                Reassignment(request_id=one.id, workflow=one.workflow, outcome="reassigned")
-                async for one in theirs
-                if one.id.startswith(body.request_id or "")
-                if any(told.reassigned and told.to == body.to for told in one.delegations)
+                Reassignment(request_id=request.id, workflow=request.workflow, outcome="reassigned")
+                async for request in recipient_requests
+                if request.id.startswith(body.request_id or "")
+                if any(delegation.reassigned and delegation.to == body.to for delegation in request.delegations)
             ]
         )
 
@@ -353,9 +383,11 @@ async def put_gate(
         return _made((await state.engine.execute(execution.id, command)).reply)
 
     async def again(_: str | None) -> Response:
+        # Find the gate among the run's open and closed requests by the digest of its content, or else take the last
+        # request of the page.
         page = await state.engine.requests(RequestFilter(None, run_id=execution.id), limits.PAGE_SIZE, None)
-        mine = [one for one in page.items if one.gate and one.digest == command.digest]
-        return _made((mine or page.items)[-1])
+        matching_gates = [request for request in page.items if request.gate and request.digest == command.digest]
+        return _made((matching_gates or page.items)[-1])
 
     return await execute_once(state, call, act, again)
 
@@ -365,6 +397,10 @@ def _made(request: Request) -> Response:
 
 
 def _gate_payload(payload: Any) -> str | None:
+    """Return the payload of an approval gate as JSON text to store; None if there is no payload.
+
+    The contents of attached files are taken out of the value before it is encoded, and added to the text afterwards.
+    """
     data, metadata = payload if isinstance(payload, ValueWithMetadata) else (payload, "")
     contents: dict[str, bytes] = {}
     text = approval_text(
@@ -374,15 +410,18 @@ def _gate_payload(payload: Any) -> str | None:
 
 
 def _gate_command(body: GateBody) -> c.OpenRequest:
+    """Validate a gate, and return the command that opens its approval or input request."""
     check_prompt(body.prompt, "prompt")
     if body.kind == "approval":
         if body.timeout_ms is not None:
             raise e.InvalidOptionError("kind", "an approval takes a config, not timeoutMs")
         config = body.config or ApprovalConfig()
         check_config(config)
-        shown = _gate_payload(body.payload)
-        editable = None if body.schema_ is None else Editable(body.schema_, shown)
-        return approval_request(0, None, None, body.prompt, config, shown, body.on_reject, editable)
+        payload = _gate_payload(body.payload)
+        editable = None if body.schema_ is None else Editable(body.schema_, payload)
+        # The first three arguments are the run's key, the epoch and the position, as for the input below. A gate has no
+        # epoch or position, because it does not come from the workflow's code.
+        return approval_request(0, None, None, body.prompt, config, payload, body.on_reject, editable)
     if body.config is not None or body.payload is not None:
         raise e.InvalidOptionError("kind", "an input takes a schema and timeoutMs, not a config or payload")
     problem = find_problem(body.schema_)

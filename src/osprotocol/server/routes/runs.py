@@ -1,4 +1,13 @@
-"""Runs: start, list, read, steer and delete them."""
+"""The routes that start, list, read, control, retry, fork and delete runs.
+
+`principal` is the authenticated caller; declaring that parameter checks the permission. ``state.engine`` returns only
+what the caller may see. Its ``get`` also resolves an abbreviated run id, and returns an `Update`, the run's current
+state. A route's docstring is its description in the OpenAPI document.
+
+Writes with a body go through `execute_once` in `http/responses.py`. It calls its first function at most once per
+Idempotency-Key. If the response was lost or too large to store, a repeated request calls the second function, with the
+id of the affected run, to rebuild it.
+"""
 
 from __future__ import annotations
 
@@ -62,10 +71,15 @@ Reader = Annotated[Principal, allow(Permission.READ)]
 Operator = Annotated[Principal, allow(Permission.STEER)]
 Limit = Annotated[int, Query(ge=1, le=limits.PAGE_SIZE)]
 _CALLBACKS_S = 1.0
+"""How long reading an ended run waits for the run's callbacks in this process."""
 
 
 @contextmanager
 def _as_calling_run(request: Request) -> Iterator[None]:
+    """Make the run in the header ``OSP-Calling-Run`` the calling run within the block.
+
+    A client sends that header when a run's own code makes the request.
+    """
     run_id = request.headers.get("OSP-Calling-Run")
     token = given_run_id.set(check_id(run_id, "header OSP-Calling-Run") if run_id else None)
     try:
@@ -90,14 +104,16 @@ async def start_run(
 ) -> Response:
     """Start a run. Returns 200 if the run of ``options.idempotencyKey`` already exists."""
     body, engine = call.body, state.engine
-    known = find_startable(state, body.workflow)
-    body = translate_start(request, known.parameters, body)
-    data = known.parameters.dump_given(body.input)
+    workflow = find_startable(state, body.workflow)
+    # Old releases only: convert the body of an earlier client.
+    body = translate_start(request, workflow.parameters, body)
+    input_json = workflow.parameters.dump_given(body.input)
 
     async def act() -> Response:
-        is_known = await _exists(state, body)
-        update = await engine.start(known, data, body.options)
-        return await _told(state, update, 200 if is_known or update.read().origin is not None else 201)
+        already_exists = await _exists(state, body)
+        update = await engine.start(workflow, input_json, body.options)
+        # A run with an origin is a retry or fork of an earlier run, so it does not count as created by this request.
+        return await _told(state, update, 200 if already_exists or update.read().origin is not None else 201)
 
     with _as_calling_run(request):
         return await execute_once(state, call, act, lambda run_id: _now(state, run_id or "", 201))
@@ -114,27 +130,33 @@ async def start_many_runs(
 ) -> Response:
     """Start one run for each input. All inputs are checked first. You can repeat an interrupted request."""
     body = call.body
-    known = find_startable(state, body.workflow)
-    data = [known.parameters.dump_given(one) for one in body.inputs]
+    workflow = find_startable(state, body.workflow)
+    inputs_json = [workflow.parameters.dump_given(run_input) for run_input in body.inputs]
 
     async def act() -> Response:
-        return reply(RunIds(run_ids=tuple(await state.engine.start_many(known, data, body.options, body.first))))
+        return reply(
+            RunIds(run_ids=tuple(await state.engine.start_many(workflow, inputs_json, body.options, body.first)))
+        )
 
     with _as_calling_run(request):
         return await execute_once(state, call, act, lambda _: act())
 
 
 def find_startable(state: ScopedState, name: str) -> Workflow[..., Any]:
-    """The workflow that somebody wants to start.
+    """Return the definition of a workflow that the caller wants to start.
 
     Raises:
-        UnknownWorkflowError: there is none of that name, or none for this principal.
+        UnknownWorkflowError: the workflow does not exist, or the caller may not see it.
     """
     state.engine._catalog().require(name)
     return known_workflows()[name]
 
 
 async def _exists(state: ScopedState, body: StartBody) -> bool:
+    """Return whether a run already exists for the body's ``idempotencyKey``, from which a run's id is derived.
+
+    That option deduplicates runs, and is separate from the header Idempotency-Key.
+    """
     if body.options is None or body.options.idempotency_key is None:
         return False
     try:
@@ -145,15 +167,20 @@ async def _exists(state: ScopedState, body: StartBody) -> bool:
 
 
 async def _told(state: ScopedState, update: Update, status: int = 200) -> Response:
+    """Respond with the run's `RunDetail`. The status 201 adds a Location header."""
     return reply(await detail_of(state.engine, update), status, f"/runs/{update.run_id}" if status == 201 else None)
 
 
 async def _now(state: ScopedState, run_id: str, status: int = 200) -> Response:
+    """Read a run, and respond with its current `RunDetail`."""
     return await _told(state, await state.engine.get(run_id), status)
 
 
 def _day_as_instant(text: str) -> str:
-    """Read a date as its beginning in UTC. Pydantic would take ``20261226`` for seconds since 1970."""
+    """Convert a date to midnight UTC, and return any other text unchanged.
+
+    Pydantic would read a compact date such as ``20261226`` as a Unix time.
+    """
     day = compact_date(text) or text
     return f"{day}T00:00:00Z" if re.fullmatch(r"\d{4}-\d\d-\d\d", day) else text
 
@@ -188,14 +215,14 @@ async def _chosen(
 ) -> Filter:
     check_one_workflow(request.query_params)
     started, ended = (started_after, started_before), (ended_after, ended_before)
-    chosen = filter_of(
+    run_filter = filter_of(
         status, workflow, label, text, *started, parent, *ended, failure, continued, children, arguments or None
     )
-    return replace(chosen, retrying=retrying)
+    return replace(run_filter, retrying=retrying)
 
 
 Chosen = Annotated[Filter, Depends(_chosen)]
-"""Parameter type of a route whose query says which runs are meant."""
+"""The parameter type with which a route receives the filter for runs in its query. `statistics.py` uses it too."""
 
 
 @router.get("/runs", responses=responses_of(Page[RunSnapshot], *READ_ERRORS, e.InvalidOptionError))
@@ -215,7 +242,7 @@ async def list_all_runs(
 async def get_run(run_id: str, state: RequestState, principal: Reader) -> Response:
     """Get a run. The first characters of its id are enough if they are unique."""
     update = await state.engine.get(run_id)
-    if update.status.is_final:  # its result is told after its callbacks, unless one of them is slow
+    if update.status.is_final:  # report the result only after the run's callbacks, unless they are slow
         with suppress(TimeoutError):
             async with asyncio.timeout(_CALLBACKS_S):
                 await state.engine.settled(update.run_id)
@@ -251,6 +278,7 @@ async def list_steps(
     update = await state.engine.get(run_id)
     if limit is None and not cursor:
         return reply_whole_items(state.engine, await state.engine.steps(update.run_id))
+    # `step_page` is not part of the `Engine` interface. It returns the steps and the next cursor.
     engine, size = ScopedEngine(state.unscoped.engine, principal), limit or limits.PAGE_SIZE_DEFAULT
     return reply_whole_items(state.engine, *await engine.step_page(update.run_id, cursor, size))
 
@@ -266,18 +294,19 @@ async def get_value(
     notes: Annotated[bool, Query(description="Return an object with the ``value`` and its ``notes``.")] = False,
 ) -> Response:
     """Get all of a value over 64 KiB, by the ``digest`` in ``large``. Viewers get only results up to 1 MiB."""
-    parts = state.engine.read_value(run_id, digest)
+    chunks = state.engine.read_value(run_id, digest)
     headers = {"Content-Disposition": f'attachment; filename="{digest[:12]}.json"'}
+    # The notes are the value's type metadata. Extracting them needs the whole value, so this form is not streamed.
     if notes:
-        value = b"".join([part async for part in parts])
+        value = b"".join([chunk async for chunk in chunks])
         wrapped = await asyncio.to_thread(with_notes, b'{"value":%b}' % value, {"/value": value})
         return Response(wrapped, headers=headers, media_type=JSON)
-    first = await anext(parts)  # an error is answered as one
+    first = await anext(chunks)  # read before the headers are sent, so that an error gets its own status
 
     async def body() -> AsyncIterator[bytes]:
         yield first
-        async for part in parts:
-            yield part
+        async for chunk in chunks:
+            yield chunk
 
     return StreamingResponse(body(), headers=headers, media_type=JSON)
 
@@ -293,24 +322,28 @@ async def list_logs(
 ) -> Response:
     """List the log lines of a run, oldest first. ``nextCursor`` is the ``after`` of the next page."""
     update = await state.engine.get(run_id)
+    # A negative limit selects the newest lines.
     lines = await state.engine.logs(update.run_id, after, -limit if newest else limit)
-    more = len(lines) == limit and not newest
-    return reply_items(lines, str(lines[-1].number) if more else None)
+    has_more = len(lines) == limit and not newest
+    return reply_items(lines, str(lines[-1].number) if has_more else None)
 
 
-# --------------------------------------------------------------------- steering
+# ---------------------------------------------------------------------- control
 
 _STEERING = (*WRITE_ERRORS, *RUN_LOOKUP_ERRORS, e.InvalidTransitionError)
+"""The errors that the OpenAPI document lists for the routes below."""
 
 
 Reason = Annotated[Call[ReasonBody], json_body(ReasonBody, optional=True)]
 
 
 async def check_steered(execution: Execution[Any], body: BulkBody) -> None:
-    """Tell of what was accepted some time ago whether it was refused later.
+    """Refresh a run for a repeated request, and raise if the earlier request's cancel has been vetoed since.
+
+    A run that has neither ended nor is cancelling must have vetoed the cancel. Other actions need no check.
 
     Raises:
-        CancelVetoedError: the `before_cancel` of a run that was to be cancelled returned False.
+        CancelVetoedError: the run's `before_cancel` returned False.
     """
     await execution.refresh()
     if body.action == "cancel" and not execution.status.is_final and not execution.snapshot.cancelling:
@@ -318,6 +351,10 @@ async def check_steered(execution: Execution[Any], body: BulkBody) -> None:
 
 
 async def _steered(state: ScopedState, call: Call[Any], run_id: str, body: BulkBody) -> Response:
+    """Cancel, pause or resume a run, or skip its retry delay, and respond with the run.
+
+    `body` only carries the action and its options, in the same form as for a bulk request.
+    """
     execution = await state.client.get(run_id)
 
     async def steer() -> Response:
@@ -368,14 +405,24 @@ async def cancel_run(
 
 
 async def _taken_over(
-    state: ScopedState, call: Call[Any], run_id: str, kind: str, after: str | None, again: bool = False
+    state: ScopedState, call: Call[Any], run_id: str, kind: str, after_step: str | None, again: bool = False
 ) -> Response:
-    origin = (await state.engine.get(run_id)).run_id
+    """Start a new run from the journal of an existing run, and respond with the new run.
+
+    Args:
+        state: the server's state for the caller.
+        call: the parsed HTTP request.
+        run_id: the existing run.
+        kind: ``retry`` or ``fork``.
+        after_step: for a fork, the last completed step to keep, if the client has named one.
+        again: whether to retry a run that has been retried before.
+    """
+    origin_id = (await state.engine.get(run_id)).run_id
 
     async def act() -> Response:
-        return await _told(state, await state.engine.take_over(origin, kind, after, again=again), 201)
+        return await _told(state, await state.engine.take_over(origin_id, kind, after_step, again=again), 201)
 
-    return await execute_once(state, call, act, lambda made: _now(state, made or origin, 201))
+    return await execute_once(state, call, act, lambda new_run_id: _now(state, new_run_id or origin_id, 201))
 
 
 @router.post(

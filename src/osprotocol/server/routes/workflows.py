@@ -1,4 +1,8 @@
-"""Workflows: what can be started here."""
+"""The routes that describe the workflows that the caller can start on this server.
+
+A route's docstring is its description in the OpenAPI document. Declaring the parameter `principal` checks the caller's
+permission.
+"""
 
 from __future__ import annotations
 
@@ -18,10 +22,10 @@ router = api_router("workflows")
 
 
 def find_workflow(state: ScopedState, name: str) -> WorkflowInfo:
-    """A workflow that can be started here, by whoever asks.
+    """Return the description of a workflow, with the schemas of its input and output. The console and A2A use this too.
 
     Raises:
-        UnknownWorkflowError: there is none.
+        UnknownWorkflowError: the workflow does not exist, or the caller may not see it.
     """
     return state.engine._catalog().describe(name)
 
