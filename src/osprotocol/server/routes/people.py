@@ -1,4 +1,14 @@
-"""People: who is asking, users, tokens and the audit log."""
+"""The routes for the caller's own account, users, API tokens and the audit log.
+
+`principal` is the authenticated caller; declaring that parameter checks the permission. A principal may be *limited* to
+certain workflows, and ``principal.workflows`` is None if it is not. The docstrings of routes and models appear in the
+OpenAPI document.
+
+Writes with a body go through `execute_once` in `http/responses.py`. It calls its first function at most once per
+Idempotency-Key and stores the response, so that response must hold no secret. If the response was lost, a repeated
+request calls the second function to rebuild it. Other writes use `acting_as`, which attributes the change to the
+caller.
+"""
 
 from __future__ import annotations
 
@@ -141,6 +151,7 @@ async def show_me(state: RequestState, principal: AnyUser) -> Response:
 
 
 async def _me(state: ScopedState) -> Me:
+    """Describe the caller. The roles and workflows are those in effect, and a token may have fewer than its user."""
     principal, user = state.principal, await state.services.users.find(state.principal.name)
     return Me(
         name=principal.name,
@@ -149,6 +160,7 @@ async def _me(state: ScopedState) -> Me:
         away=None if user is None else user.away,
         via=principal.via,
         workflows=None if principal.workflows is None else tuple(sorted(principal.workflows)),
+        # The optional fields that this server accepts, so that clients know whether they may send them.
         features=(NOTES, _OWN_TIMEOUT),
     )
 
@@ -161,6 +173,7 @@ async def go_away(
 
     This needs a browser session or the token of an admin.
     """
+    # A leaked token must not be enough, because the deputy would outlast the token's revocation.
     principal.check_session("choose a deputy")
 
     async def act() -> Response:
@@ -177,6 +190,7 @@ async def go_away(
 async def come_back(state: RequestState, principal: AnyUser) -> Response:
     """End your absence."""
     with acting_as(principal):
+        # Clear both the return date and the deputy.
         await state.services.users.set_away(principal.name, None, None, by=principal.name)
     return Response(status_code=204)
 
@@ -203,18 +217,19 @@ async def add_user(
 ) -> Response:
     """Add a user."""
     body = call.body
+    # The name becomes a segment of the path /users/{name}.
     if "/" in body.name:
         raise e.InvalidNameError("user name", body.name[:40], "it contains a slash")
 
     async def act() -> Response:
-        hashed = None if body.password is None else await authenticator_of(request).passwords.hash(body.password)
+        password_hash = None if body.password is None else await authenticator_of(request).passwords.hash(body.password)
         user = await state.services.users.add(
             body.name,
             body.roles,
             groups=body.groups,
             workflows=body.workflows,
             account=body.account,
-            password_hash=hashed,
+            password_hash=password_hash,
             by=principal.name,
         )
         return reply(user, 201)
@@ -237,7 +252,7 @@ async def change_user(
     body = call.body
 
     async def act() -> Response:
-        hashed = None if body.password is None else await authenticator_of(request).passwords.hash(body.password)
+        password_hash = None if body.password is None else await authenticator_of(request).passwords.hash(body.password)
         user = await state.services.users.change(
             name,
             roles=body.roles,
@@ -245,12 +260,14 @@ async def change_user(
             groups=body.groups,
             workflows=body.workflows,
             all_workflows=body.all_workflows,
-            password_hash=hashed,
+            password_hash=password_hash,
             disabled=body.disabled,
             by=principal.name,
             keep_an_admin=True,
         )
+        # Make live streams check their rights immediately.
         authenticator_of(request).notify_rights_changed()
+        # The response also reports the open requests that are stranded without this user.
         return reply(await state.services.open_requests.with_stranded(user))
 
     async def again(_: str | None) -> Response:
@@ -267,7 +284,10 @@ async def _user(state: ScopedState, name: str) -> UserInfo:
 
 
 def _without_password(call: Call[B]) -> Call[B]:
-    """The digest of a request is kept; one that covers a password would help to guess it."""
+    """Return the call with a digest that excludes the password.
+
+    `execute_once` stores the digest, and a fast hash of the password would make it easy to guess.
+    """
     return dataclasses.replace(call, digest=digest(call.body.model_dump_json(exclude={"password"}).encode()))
 
 
@@ -284,18 +304,18 @@ async def list_tokens(
     """List your tokens, oldest first. Admins can list the tokens of all users."""
     if everybody or (user is not None and identity(user) != identity(principal.name)):
         principal.check(Permission.PEOPLE)
-        found = await state.services.tokens.all(None if everybody else user)
+        tokens = await state.services.tokens.all(None if everybody else user)
     else:
-        found = await own_tokens(state)
-    return reply_items(found)
+        tokens = await own_tokens(state)
+    return reply_items(tokens)
 
 
 async def own_tokens(state: ScopedState) -> list[TokenInfo]:
-    """The tokens of a principal's person; of a token that is limited to some workflows, that token alone."""
-    principal, found = state.principal, await state.services.tokens.all(state.principal.name)
+    """Return the caller's tokens. A caller that uses a token limited to certain workflows sees only that token."""
+    principal, tokens = state.principal, await state.services.tokens.all(state.principal.name)
     if principal.workflows is None or principal.session is not None:
-        return found
-    return [token for token in found if principal.via == f"token {token.id}"]
+        return tokens
+    return [token for token in tokens if principal.via == f"token {token.id}"]
 
 
 @router.post(
@@ -313,6 +333,8 @@ async def add_token(
     """
     body = call.body
     check_new_token(principal, body)
+    # The secret leaves the first function through this list, so that it is not in the response that `execute_once`
+    # stores. The list stays empty for a repeated request.
     secrets: list[str] = []
 
     async def act() -> Response:
@@ -332,18 +354,22 @@ async def add_token(
             call.key or "", "already created a token, but the response was lost; revoke that token"
         )
 
-    answered = await execute_once(state, call, act, again)
+    response = await execute_once(state, call, act, again)
     if secrets:
-        made = NewToken.model_validate_json(bytes(answered.body))
-        return reply(made.model_copy(update={"secret": secrets[0]}), 201)
-    return answered
+        new_token = NewToken.model_validate_json(bytes(response.body))
+        return reply(new_token.model_copy(update={"secret": secrets[0]}), 201)
+    return response
 
 
 def check_new_token(principal: Principal, body: NewTokenBody) -> None:
-    """Refuse a token with more rights than those of whoever makes it.
+    """Check that the caller may create a token. The console uses this too.
+
+    A token for oneself needs a browser session or an admin, and may have only the caller's roles. A token for another
+    user needs an admin and explicit roles without approver, so that nobody can vote in another's name. Neither may name
+    workflows beyond the caller's.
 
     Raises:
-        NotPermittedError: it would have more.
+        NotPermittedError: one of these rules is broken.
     """
     is_own = body.user is None or identity(body.user) == identity(principal.name)
     if is_own:
@@ -369,6 +395,7 @@ def check_new_token(principal: Principal, body: NewTokenBody) -> None:
 async def revoke_token(token_id: str, request: Request, state: RequestState, principal: AnyUser) -> Response:
     """Revoke one of your tokens. Admins can revoke the tokens of all users."""
     is_own = any(token.id == token_id for token in await own_tokens(state))
+    # Respond with "not found", so as not to reveal that another user's token exists.
     if not is_own and not principal.may(Permission.PEOPLE):
         raise e.TokenNotFoundError(token_id[:40])
     with acting_as(principal):
@@ -393,8 +420,8 @@ async def list_audit(
     limit: Annotated[int, Query(ge=1, le=limits.PAGE_SIZE)] = limits.PAGE_SIZE_DEFAULT,
 ) -> Response:
     """List the audit log, newest first. ``nextCursor`` is the ``before`` of the next page."""
-    entries, following = await read_audit(state, by=by, run=run, request=request, before=before, limit=limit)
-    return reply_items(entries, None if following is None else str(following))
+    entries, next_before = await read_audit(state, by=by, run=run, request=request, before=before, limit=limit)
+    return reply_items(entries, None if next_before is None else str(next_before))
 
 
 async def read_audit(
@@ -406,9 +433,9 @@ async def read_audit(
     before: int | None = None,
     limit: int = limits.PAGE_SIZE_DEFAULT,
 ) -> tuple[list[AuditEntry], int | None]:
-    """The records that a principal sees, and the ``before`` of the next page.
+    """Return a page of the audit log, newest first, and the ``before`` of the next page; None if the page is not full.
 
-    A principal that sees some workflows only sees what was done to runs of those.
+    A caller who is limited to certain workflows sees only the entries about runs of those workflows.
     """
     workflows = state.principal.workflows
     try:
@@ -418,11 +445,12 @@ async def read_audit(
     except e.AmbiguousRunIdError:
         if workflows is None:
             raise
-        entries = []  # the error would name runs that are not there for them
+        entries = []  # the error could name runs that are hidden from the caller
     return [_clean(entry) for entry in entries], entries[-1].number if len(entries) == limit else None
 
 
 def _clean(entry: AuditEntry) -> AuditEntry:
+    """Return an audit entry with secrets of a known format, such as API keys, masked in its detail."""
     detail = redact(entry.detail, fully=False)
     return entry if detail is entry.detail else entry.model_copy(update={"detail": detail})
 
@@ -435,12 +463,13 @@ async def list_decisions(
     until: Annotated[GivenInstant | None, Query(description="Only before this time.")] = None,
 ) -> Response:
     """Export the requests that were decided in a period, with question, payloads and voters, oldest first."""
-    found = state.services.audit_log.export_decisions(since, until, principal.workflows)
+    decisions = state.services.audit_log.export_decisions(since, until, principal.workflows)
 
+    # Stream the export as a single page, so that it never has to be in memory as a whole.
     async def chunks() -> AsyncIterator[bytes]:
         yield b'{"items":['
         separator = b""
-        async for decision in found:
+        async for decision in decisions:
             yield separator + json_of(decision)
             separator = b","
         yield b'],"nextCursor":null}'
@@ -456,12 +485,13 @@ async def verify_audit(
     head: Annotated[str | None, Query(max_length=100, description="``NUMBER:HASH`` from an earlier check.")] = None,
 ) -> Response:
     """Check that no record of the audit log was changed or removed."""
-    noted: tuple[int, str] | None = None
+    earlier_head: tuple[int, str] | None = None
     if head is not None:
-        number, _, hashed = head.partition(":")
-        if not (number.isdecimal() and number.isascii() and len(number) < 16 and hashed):
+        number, _, entry_hash = head.partition(":")
+        if not (number.isdecimal() and number.isascii() and len(number) < 16 and entry_hash):
             raise e.InvalidOptionError("head", "must be NUMBER:HASH from an earlier check")
-        noted = int(number), hashed
+        earlier_head = int(number), entry_hash
+    # The log is a hash chain, and its head is the number and hash of the newest entry.
     newest = await state.services.audit_log.head()
-    broken = await state.services.audit_log.verify(noted)
-    return reply(AuditCheck(ok=broken is None, broken=broken, number=newest[0], hash=newest[1]))
+    first_broken = await state.services.audit_log.verify(earlier_head)
+    return reply(AuditCheck(ok=first_broken is None, broken=first_broken, number=newest[0], hash=newest[1]))

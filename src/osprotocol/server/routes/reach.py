@@ -1,4 +1,11 @@
-"""Where people get notifications: their own addresses, and for admins those of others."""
+"""The routes that read, set and test the addresses at which people are notified.
+
+A *reach* is the list of addresses of an *owner*: a user, a group such as ``@finance``, or ``*`` for requests without
+approvers. Users manage their own reach, and admins manage everyone's.
+
+Writes go through `execute_once` in `http/responses.py`. It calls its first function at most once per Idempotency-Key,
+and its second to rebuild a response that was lost. A route's docstring is its description in the OpenAPI document.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +31,9 @@ AnyUser = Annotated[Principal, allow(Permission.OWN)]
 UserAdmin = Annotated[Principal, allow(Permission.PEOPLE)]
 Chosen = Annotated[Call[ReachBody], json_body(ReachBody)]
 Nothing = Annotated[Call[ReasonBody], json_body(ReasonBody, optional=True)]
+"""The call of a route that needs no body. It carries the Idempotency-Key."""
 _CHANGING = (*WRITE_ERRORS, e.UserNotFoundError, e.InvalidNameError)
+"""The errors that the OpenAPI document lists for the writes in this module."""
 
 
 @router.get("/me/reach", responses=responses_of(Reach, *READ_ERRORS, e.UserNotFoundError))
@@ -39,6 +48,7 @@ async def set_my_reach(state: RequestState, principal: AnyUser, call: Chosen) ->
 
     This needs a browser session or the token of an admin.
     """
+    # Notifications carry answer links, so a leaked token must not be enough to redirect them.
     principal.check_session("change addresses for notifications")
     return await _set(state, principal.name, call)
 
@@ -90,14 +100,16 @@ async def _test(request: Request, state: ScopedState, owner: str, call: Call[Rea
 
 
 async def try_reach(request: Request, state: ScopedState, owner: str) -> list[ReachTest]:
-    """Send a test notification to each address of somebody.
+    """Send a test notification to each address of a user or group, and return the results. The console uses this too.
+
+    Tests are rate-limited, because a user could otherwise send any amount of mail to any address.
 
     Raises:
-        UserNotFoundError: there is no such person.
-        TooManyRequestsError: somebody tries too often: it sends mail to wherever they want.
+        UserNotFoundError: there is no such user.
+        TooManyRequestsError: the caller has sent too many tests.
         InvalidOptionError: a channel is not configured on this server.
     """
     authenticator_of(request).rate_limiter.spend("test notifications", state.principal.name)
     reach = await state.services.addresses.get(owner)
-    found: list[ReachTest] = await request.app.state.channels.test(reach.addresses)
-    return found
+    results: list[ReachTest] = await request.app.state.channels.test(reach.addresses)
+    return results

@@ -1,7 +1,12 @@
-"""Incoming webhooks: deliveries of other services become messages or runs.
+"""The routes for incoming webhooks, which turn a delivery from another service into a message or a run.
 
-A sender repeats whatever gets no 2xx, Stripe for days. So only a request that a repeat could cure, or that is not the
-sender's, gets an error.
+A *receiver* is a named endpoint with a shared secret. It starts its workflow for each delivery or, if it has none,
+sends a message to the runs that wait for it. A *callback URL* is an endpoint that a step creates for its own run,
+protected by a token in the URL. Neither has a signed-in caller, so both use the unscoped engine.
+
+Senders repeat a delivery until they get a 2xx status, Stripe for days. So an error is returned only if a repeat could
+succeed, or if the request is not authentic. Repeats are recognized by the delivery's id. A route's docstring is its
+description in the OpenAPI document.
 """
 
 from __future__ import annotations
@@ -51,14 +56,14 @@ Envelope = Annotated[bool, Query(description="Pass on an object with `event`, `i
 
 
 class _Delivery(NamedTuple):
-    """An authenticated webhook.
+    """An authenticated request from a webhook's sender.
 
     Attributes:
-        id: the sender's name for it, which its repeats share.
-        event: the name of its event.
-        body: its value.
-        has_envelope: the workflow gets all three, and not only the body.
-        size: of the body, in bytes.
+        id: the sender's id for the delivery, which is the same in every repeat.
+        event: the name of the event; None if the sender gives none.
+        body: the parsed body.
+        has_envelope: whether the workflow receives an object with `event`, `id` and `body`, instead of only the body.
+        size: the size of the raw body, in bytes.
     """
 
     id: str
@@ -69,7 +74,7 @@ class _Delivery(NamedTuple):
 
     @property
     def value(self) -> Any:
-        """What the workflow gets."""
+        """The value that becomes the run's input or the message."""
         return {"event": self.event, "id": self.id, "body": self.body} if self.has_envelope else self.body
 
 
@@ -82,13 +87,16 @@ async def receive_webhook(name: str, state: RequestState, request: Request, enve
     """Receive JSON or a form from another service, signed with the receiver's secret. A repeat counts once."""
     receiver, body, headers = await state.services.receivers.find(name), await request.body(), request.headers
     now_s = state.services.clock.now() // US_PER_S
-    check = partial(check_signature, receiver.scheme, receiver.secret, headers, body, now_s)
-    signed_id = await _convert(len(body), check)
+    verify = partial(check_signature, receiver.scheme, receiver.secret, headers, body, now_s)
+    signed_id = await _convert(len(body), verify)
     value = await _read(request)
+    # Some senders first test the URL, and expect a specific response.
     if (response := handshake_response(request, value)) is not None:
         return response
-    id = (event_id(headers, None) if receiver.scheme == "github" else None) or signed_id
-    delivery = _Delivery(id, event_name(headers, value), value, envelope, len(body))
+    # GitHub sends its delivery id in a header that is not signed. Use that as the visible id, but keep `signed_id`,
+    # which cannot be forged, to recognize repeats.
+    delivery_id = (event_id(headers, None) if receiver.scheme == "github" else None) or signed_id
+    delivery = _Delivery(delivery_id, event_name(headers, value), value, envelope, len(body))
     if receiver.workflow is None:
         return acknowledgement(request, await _send(state, receiver, delivery, signed_id))
     return acknowledgement(request, await _start(state, receiver, receiver.workflow, delivery, signed_id))
@@ -113,13 +121,18 @@ async def receive_callback(
     body, value = await request.body(), await _read(request)
     if (response := handshake_response(request, value)) is not None:
         return response
-    id = event_id(request.headers, value) or hashlib.sha256(body).hexdigest()
-    delivery = _Delivery(id, event_name(request.headers, value), value, envelope, len(body))
-    message = await _convert(len(body), partial(message_of, name, delivery.value, key, f"{key}/{id}", "callback-url"))
+    delivery_id = event_id(request.headers, value) or hashlib.sha256(body).hexdigest()
+    delivery = _Delivery(delivery_id, event_name(request.headers, value), value, envelope, len(body))
+    # The arguments of `message_of` are the message's name, value, key, id and sender. Here the key stands for a single
+    # run, so the message is not shared with other runs.
+    message = await _convert(
+        len(body), partial(message_of, name, delivery.value, key, f"{key}/{delivery_id}", "callback-url")
+    )
     return acknowledgement(request, Received(runs=await state.unscoped.engine.send(message._replace(is_shared=False))))
 
 
 async def _read(request: Request) -> Any:
+    """Parse the request's body as JSON or as a form."""
     body = await request.body()
     return await _convert(len(body), partial(read_body, body, request.headers.get("content-type", "")))
 
@@ -130,47 +143,61 @@ async def _convert(size: int, job: Callable[[], T]) -> T:
 
 
 async def _send(state: ScopedState, receiver: Receiver, delivery: _Delivery, signed_id: str) -> Received:
+    """Send a delivery as a message that is named after the receiver.
+
+    The message's key is the value at the receiver's `key_path` in the body. If there is no such value, the delivery is
+    skipped.
+    """
     key = value_at(delivery.body, receiver.key_path) if receiver.key_path is not None else ""
     if key is None:
         return await _skip(state, receiver, delivery, f"the body has no value at {receiver.key_path}")
-    compose = partial(message_of, receiver.name, delivery.value, str(key), signed_id, f"webhook:{receiver.name}")
-    return Received(runs=await state.unscoped.engine.send(await _convert(delivery.size, compose)))
+    build_message = partial(message_of, receiver.name, delivery.value, str(key), signed_id, f"webhook:{receiver.name}")
+    return Received(runs=await state.unscoped.engine.send(await _convert(delivery.size, build_message)))
 
 
-async def _start(state: ScopedState, receiver: Receiver, name: str, delivery: _Delivery, signed_id: str) -> Received:
-    workflow, key = find_workflow(name), f"{receiver.name}/{signed_id}"
-    if len(key) > limits.IDEMPOTENCY_KEY_CHARACTERS:
-        key = f"{receiver.name}/{hashlib.sha256(signed_id.encode()).hexdigest()}"
+async def _start(
+    state: ScopedState, receiver: Receiver, workflow_name: str, delivery: _Delivery, signed_id: str
+) -> Received:
+    """Start a run for a delivery, unless an earlier copy has started one. Skip a body that is not a valid input."""
+    workflow, idempotency_key = find_workflow(workflow_name), f"{receiver.name}/{signed_id}"
+    if len(idempotency_key) > limits.IDEMPOTENCY_KEY_CHARACTERS:
+        idempotency_key = f"{receiver.name}/{hashlib.sha256(signed_id.encode()).hexdigest()}"
     labels = {"webhook": receiver.name, "delivery": delivery.id[: limits.LABEL_VALUE_CHARACTERS]}
-    if await _has_run(state, name, key, None if delivery.id == signed_id else labels):
+    if await _has_run(state, workflow_name, idempotency_key, None if delivery.id == signed_id else labels):
         return Received(runs=0)
     try:
-        data = await _convert(delivery.size, partial(workflow.parameters.dump, (delivery.value,), {}))
+        input_json = await _convert(delivery.size, partial(workflow.parameters.dump, (delivery.value,), {}))
     except e.InvalidValueError as error:
         return await _skip(state, receiver, delivery, describe(error))
     labels |= {} if delivery.event is None else {"event": delivery.event}
-    # A label that the workflow sets itself keeps its value.
+    # A label that the workflow sets itself keeps its value, except for "webhook".
     labels = {
         label: text for label, text in labels.items() if label == "webhook" or label not in workflow.options.labels
     }
     try:
-        await state.unscoped.engine.start(workflow, data, RunOptions(idempotency_key=key, labels=labels))
+        await state.unscoped.engine.start(
+            workflow, input_json, RunOptions(idempotency_key=idempotency_key, labels=labels)
+        )
     except e.IdempotencyConflictError:  # a repeat with another body has arrived at the same time
         return Received(runs=0)
     return Received(runs=1)
 
 
-async def _has_run(state: ScopedState, workflow: str, key: str, labels: dict[str, str] | None) -> bool:
-    """Return whether a delivery has started a run: by its signed id, or by the labels with GitHub's unsigned one."""
+async def _has_run(state: ScopedState, workflow: str, idempotency_key: str, labels: dict[str, str] | None) -> bool:
+    """Return whether a delivery has already started a run.
+
+    The run is looked up by the idempotency key, which is built from the signed id. `labels` is given only if the
+    delivery also has GitHub's unsigned id, and then a run with those labels counts too.
+    """
     try:
-        await state.unscoped.engine.find(derived_id(workflow, key))
+        await state.unscoped.engine.find(derived_id(workflow, idempotency_key))
     except e.RunNotFoundError:
         return labels is not None and bool((await state.unscoped.client.runs(label=labels, limit=1)).items)
     return True
 
 
 async def _skip(state: ScopedState, receiver: Receiver, delivery: _Delivery, reason: str) -> Skipped:
-    """Acknowledge an event that does not fit, and record it. Its id stays unused, so it can be sent again."""
+    """Record and log a delivery that cannot be used, and return its acknowledgement. Its id stays free for a resend."""
     await state.services.receivers.record_skipped(receiver.name, delivery.id, delivery.event, reason)
     _log.warning(
         "receiver %s skipped delivery %r of event %r: %s. Its body is not stored; "
@@ -181,7 +208,7 @@ async def _skip(state: ScopedState, receiver: Receiver, delivery: _Delivery, rea
 
 
 def value_at(value: Any, path: str) -> Any:
-    """What stands at a dotted path; None if there is nothing, or something that is no key."""
+    """Return the string or integer at a dotted path such as ``data.items.0.id``; None if there is no such value."""
     for part in path.split("."):
         if isinstance(value, list) and part.isdigit() and int(part) < len(value):
             value = value[int(part)]

@@ -1,4 +1,12 @@
-"""Schedules: what starts runs by itself."""
+"""The routes that manage schedules, which start runs of a workflow at set times.
+
+``state.engine`` returns only the schedules of workflows that the caller may see. A route's docstring is its description
+in the OpenAPI document.
+
+Writes go through `execute_once` in `http/responses.py`. It calls its first function at most once per Idempotency-Key.
+If the response was lost, a repeated request calls the second function, with the id of the affected run if there is one,
+to rebuild it.
+"""
 
 from __future__ import annotations
 
@@ -25,17 +33,18 @@ router = api_router("schedules")
 Starter = Annotated[Principal, allow(Permission.START)]
 Reason = Annotated[Call[ReasonBody], json_body(ReasonBody, optional=True)]
 _CHANGING = (*WRITE_ERRORS, e.ScheduleNotFoundError)
+"""The errors that the OpenAPI document lists for changes to an existing schedule."""
 
 
 async def find_schedule(state: ScopedState, name: str) -> ScheduleInfo:
-    """The schedule of that name.
+    """Return the schedule with this name.
 
     Raises:
-        ScheduleNotFoundError: there is none, or none for this principal.
+        ScheduleNotFoundError: the schedule does not exist, or the caller may not see its workflow.
     """
-    for known in await state.engine.schedules():
-        if known.name == name:
-            return known
+    for schedule in await state.engine.schedules():
+        if schedule.name == name:
+            return schedule
     raise e.ScheduleNotFoundError(name)
 
 
@@ -52,24 +61,30 @@ async def set_schedule(
     """Create a schedule, or replace the schedule of that name. A paused schedule stays paused."""
     body = call.body
     workflow = find_startable(state, body.workflow)
-    data = workflow.parameters.dump_given(body.input)
+    input_json = workflow.parameters.dump_given(body.input)
     name = check_name(body.name, "schedule name")
-    new = NewSchedule(name, body.rule, body.zone, body.overlap, workflow.name, data, body.options or no_options())
-    known = [one for one in await state.unscoped.engine.schedules() if one.name == name]
-    if known and not principal.sees(known[0].workflow):
+    new_schedule = NewSchedule(
+        name, body.rule, body.zone, body.overlap, workflow.name, input_json, body.options or no_options()
+    )
+    # Names are shared by all workflows, so search the hidden schedules too. A caller who is limited to certain
+    # workflows must not replace the schedule of another workflow, and `check_unlimited` raises for such a caller.
+    existing = [schedule for schedule in await state.unscoped.engine.schedules() if schedule.name == name]
+    if existing and not principal.sees(existing[0].workflow):
         principal.check_unlimited(f"replace schedule {name}")
 
     async def act() -> Response:
-        return reply(await state.engine.set_schedule(new, principal.name))
+        return reply(await state.engine.set_schedule(new_schedule, principal.name))
 
     return await execute_once(state, call, act, lambda _: _now(state, name))
 
 
 async def _now(state: ScopedState, name: str) -> Response:
+    """Respond with the schedule's current state."""
     return reply(await find_schedule(state, name))
 
 
 async def _change(state: ScopedState, call: Call[Any], name: str, action: ScheduleAction) -> Response:
+    """Pause, resume or delete a schedule, and respond with it."""
     schedule = await find_schedule(state, name)
 
     async def act() -> Response:

@@ -1,4 +1,11 @@
-"""Webhooks that go out, to other systems."""
+"""The routes that manage outgoing webhooks, through which the server sends events to other systems.
+
+Incoming webhooks are in `receivers.py`. A route's docstring is its description in the OpenAPI document.
+
+Writes with a body go through `execute_once` in `http/responses.py`. It calls its first function at most once per
+Idempotency-Key and stores the response; the second function rebuilds a response that was lost. A signing secret must
+not be stored there, so `_with_secret` adds it to the response afterwards.
+"""
 
 from __future__ import annotations
 
@@ -30,22 +37,29 @@ router = api_router("webhooks")
 WebhookAdmin = Annotated[Principal, allow(Permission.WEBHOOKS)]
 Reason = Annotated[Call[ReasonBody], json_body(ReasonBody, optional=True)]
 _CHANGING = (*WRITE_ERRORS, e.WebhookNotFoundError)
+"""The errors that the OpenAPI document lists for changes to an existing webhook."""
 
 
 async def _now(state: ScopedState, name: str) -> Response:
+    """Respond with the webhook's current state."""
     return reply(await state.services.webhooks.info(name))
 
 
 async def _new(state: ScopedState, name: str) -> Response:
-    """As it is kept for an Idempotency-Key: without the secret."""
+    """Respond with a `NewWebhook` without its secret, which is safe to store for an Idempotency-Key."""
     return reply(NewWebhook(**dict(await state.services.webhooks.info(name))))
 
 
-def _with_secret(answer: Response, secrets: list[str | None]) -> Response:
+def _with_secret(response: Response, secrets: list[str | None]) -> Response:
+    """Add the signing secret to a response from `_new`.
+
+    The route's first function appends the secret to `secrets`. So the list is empty for a repeated request, which gets
+    no secret. It holds None if an existing webhook was changed and keeps its secret.
+    """
     if not secrets:
-        return answer  # to a repeated request
-    made = NewWebhook.model_validate_json(bytes(answer.body))
-    return reply(made.model_copy(update={"secret": secrets[0]}))
+        return response
+    webhook = NewWebhook.model_validate_json(bytes(response.body))
+    return reply(webhook.model_copy(update={"secret": secrets[0]}))
 
 
 @router.get("/webhooks", responses=responses_of(Page[WebhookInfo], *READ_ERRORS))
@@ -82,15 +96,15 @@ async def test_webhook(name: str, state: RequestState, principal: WebhookAdmin, 
 
 
 async def try_webhook(state: ScopedState, name: str) -> WebhookTest:
-    """Send a test message.
+    """Send a test message to a webhook, and return whether it was accepted. The console uses this too.
 
     Raises:
         WebhookNotFoundError: there is no such webhook.
     """
     webhook = await state.services.webhooks.find(name)
     async with WebhookSender(state.services.clock, proxy=state.settings.outgoing_proxy) as sender:
-        answer = await sender.test(webhook)
-    return WebhookTest(ok=answer.problem is None, problem=answer.problem)
+        outcome = await sender.test(webhook)
+    return WebhookTest(ok=outcome.problem is None, problem=outcome.problem)
 
 
 @router.post("/webhooks/{name}/rotate", responses=responses_of(NewWebhook, *_CHANGING))
