@@ -67,7 +67,7 @@ async def each(ids: Iterable[str], principal: Principal, action: Callable[[str],
     request_actor = acting.get()
     semaphore = asyncio.Semaphore(_AT_ONCE)
 
-    async def one(item_id: str) -> T:
+    async def run_item(item_id: str) -> T:
         item_key = (
             None
             if request_actor is None or request_actor.reply_key is None
@@ -77,7 +77,7 @@ async def each(ids: Iterable[str], principal: Principal, action: Callable[[str],
             with acting_as(principal, item_key, "" if request_actor is None else request_actor.reply_digest):
                 return await action(item_id)
 
-    return list(await asyncio.gather(*(one(item_id) for item_id in dict.fromkeys(ids))))
+    return list(await asyncio.gather(*(run_item(item_id) for item_id in dict.fromkeys(ids))))
 
 
 @router.post("/runs/bulk", responses=responses_of(BulkResults, *WRITE_ERRORS))
@@ -207,7 +207,7 @@ async def vote_many(
 
 
 async def decide(state: ScopedState, body: BulkVoteBody, ballot: BulkVote) -> BulkVoteResult:
-    """Vote on one request as a body says. A refusal is a result too."""
+    """Cast one vote of a bulk request. If the vote does not count, return the error in the result."""
     try:
         request = await state.engine.find_request(ballot.id)
         if is_interrupt(request):  # a LangGraph interrupt may not be a yes/no question, so a person must read it

@@ -138,7 +138,7 @@ async def _read(request: Request) -> Any:
 
 
 async def _convert(size: int, job: Callable[[], T]) -> T:
-    """Do work that grows with a body; for a large one in a thread, so that runs and other requests continue."""
+    """Call `job`, whose cost grows with the body's `size`; in a thread if the body is large."""
     return await asyncio.to_thread(job) if size > limits.PAYLOAD_BYTES else job()
 
 

@@ -216,7 +216,10 @@ async def _answered_on_run(
 
 
 async def _asked(state: ScopedState, run_id: str, kinds: tuple[str, ...]) -> list[Request]:
-    """Every request of these kinds of a run, oldest first."""
+    """Return a run's open and closed requests of the given kinds, oldest first.
+
+    An interrupt also counts as an approval.
+    """
     engine, request_filter = state.engine, RequestFilter(None, run_id=run_id)
     all_requests = every(lambda cursor: engine.requests(request_filter, limits.PAGE_SIZE, cursor))
     return [request async for request in all_requests if counts_as(request, kinds)]

@@ -213,6 +213,7 @@ async def _chosen(
         str | None, Query(description="Words in the arguments. Without a time, only the last 24 hours are searched.")
     ] = None,
 ) -> Filter:
+    """Build a filter for runs from the query. FastAPI adds these parameters to each route that uses `Chosen`."""
     check_one_workflow(request.query_params)
     started, ended = (started_after, started_before), (ended_after, ended_before)
     run_filter = filter_of(

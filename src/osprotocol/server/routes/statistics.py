@@ -1,4 +1,8 @@
-"""Statistics: counts of everything, why runs failed, and how many ended when."""
+"""The routes for statistics: counts, the health of queues, failures, and a histogram of ended runs.
+
+`Chosen` reads the same filter from the query as ``GET /runs``. A route's docstring is its description in the OpenAPI
+document. Declaring the parameter `principal` checks the caller's permission.
+"""
 
 from __future__ import annotations
 

@@ -69,7 +69,7 @@ class Company:
         return None if self.provider is None else f"{self._public}/sign-in/sso"
 
     def named_by_proxy(self, connection: HTTPConnection) -> Account | None:
-        """Whom the proxy names with a request; None if there is no proxy, or it names nobody."""
+        """Return the account in the proxy's headers; None without a proxy, or if the headers name nobody."""
         return None if self._proxy is None else self._proxy.account(connection)
 
     async def is_account_of(self, account: Account, name: str) -> bool:

@@ -135,7 +135,7 @@ class Provider:
         )
 
     async def _describe(self) -> dict[str, Any]:
-        """What the provider publishes about itself."""
+        """Return the provider's metadata, from the cache if it is fresh. A new fetch discards the cached keys."""
         if self._about and monotonic_s() - self._read_at < _KEPT_S:
             return self._about
         issuer = self._settings.issuer.rstrip("/")
@@ -306,6 +306,6 @@ def _is_verified(claims: Mapping[str, Any]) -> bool:
 
 
 def _reason(response: Mapping[str, Any]) -> str:
-    """Why a provider refused, in its own words."""
+    """Return the provider's error and description, shortened and safe to display; empty if there is none."""
     text = ": ".join(str(response[name])[:200] for name in ("error", "error_description") if response.get(name))
     return replace_invisible(text, lambda _: " ")

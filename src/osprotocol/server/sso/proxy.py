@@ -38,7 +38,7 @@ class Proxy:
         self._networks = [network_of(source) for source in settings.sources]
 
     def account(self, connection: HTTPConnection) -> Account | None:
-        """Whom the proxy names with a request; None if it names nobody, or the request did not come from there."""
+        """Return the account in a request's headers; None if they name nobody or are not from the proxy."""
         if not comes_from(connection, self._networks):
             return None
         name = _one(connection, self._settings.user)
@@ -82,6 +82,7 @@ def network_of(source: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network:
 
 
 def _one(connection: HTTPConnection, header: str) -> str | None:
+    """Return a header's value; None if it is missing, or repeated, since a copy may be the client's own."""
     values = connection.headers.getlist(header)
     if len(values) > 1:
         _log.warning("ignored the header %s, which came %d times; let the proxy replace it", header, len(values))

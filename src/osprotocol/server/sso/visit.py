@@ -47,7 +47,7 @@ class Visit(NamedTuple):
 
     @property
     def verifier(self) -> str:
-        """Sent with the code: who redeems it began this visit."""
+        """The PKCE code verifier. Sent with the authorization code, it proves who began this sign-in."""
         return self._part("verifier")
 
     @property

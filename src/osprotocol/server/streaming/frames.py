@@ -44,6 +44,7 @@ class Entry:
 
     def __init__(self, event: Event) -> None:
         self.cursor, self.number, self.run_id, self.status = event.cursor, event.number, event.run_id, event.status
+        # The type metadata locates declared secrets. It is not part of the JSON, so keep it for `_event`.
         self.type, self._annexes = event.type, event._annexes
         self._json = redact_json(json_of(event), fully=False)
         self.has_preview = whole_bytes(event) > 0
@@ -75,7 +76,10 @@ class Entry:
         return self._to_frame(data, of_run)
 
     async def whole_frame(self, engine: Engine, *, of_run: bool, fully: bool) -> bytes:
-        """Like `frame`, but with the full value, which the engine of the stream's principal reads and redacts."""
+        """Like `frame`, but load the large value in place of its preview.
+
+        `engine` must be the stream's scoped engine, which redacts the value.
+        """
         event = redact_event(self._event(), fully=fully)
         return self._to_frame(json_of(await engine.whole(event)), of_run)
 

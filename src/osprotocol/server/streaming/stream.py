@@ -164,6 +164,7 @@ class EventStream(Response):
             self._subscription.finish()  # the client reconnects
 
     async def _chunks(self) -> AsyncIterator[bytes]:
+        """Yield stored and then live events, with heartbeats while idle. Errors end in a ``reset`` frame."""
         try:
             async for chunk in self._catch_up():
                 yield chunk
