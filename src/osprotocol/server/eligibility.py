@@ -1,4 +1,10 @@
-"""Eligibility: who may answer a request, which requests wait for a user, and which one comes next."""
+"""Finds the requests that the current user may answer, and explains why the user may not answer others.
+
+A *request* here is a run's question to a person, not an HTTP request. The console's inbox and request pages, Slack and
+the agents' gateway call these functions. The rules themselves are in `_lifecycle/eligibility.py`; this module adds the
+user's role and the wording. A *voter slot* is the right to give one of a request's answers, on one's own behalf or as a
+deputy.
+"""
 
 from __future__ import annotations
 
@@ -21,13 +27,21 @@ from osprotocol.server.state import ScopedState
 INBOX_KINDS = ("approval", "input")
 """The request kinds in an inbox. Attention requests go to operators and are listed with the failures."""
 MAX_INBOX_REQUESTS = 1_000
-"""How many open requests of each kind are read and then sorted by urgency."""
+"""How many of the oldest open requests of each kind the inbox reads before it sorts them by urgency."""
 _MAX_COUNTED = 100
+"""How many open requests of each kind are read for the number on the inbox badge."""
 _MAX_SEARCHED = 10_000
+"""How many open requests of each kind a text search scans."""
 
 
 class InboxFilter(NamedTuple):
-    """What an inbox is narrowed to; "" means anything. `mark` is the reader's decimal mark."""
+    """The filter of an inbox page.
+
+    Attributes:
+        workflow: the name of a workflow; "" for all.
+        text: the words to search for; "" for no search.
+        mark: the user's decimal separator, for numbers in the search.
+    """
 
     workflow: str = ""
     text: str = ""
@@ -35,11 +49,11 @@ class InboxFilter(NamedTuple):
 
     @property
     def query(self) -> dict[str, str]:
-        """The filter as the parameters of a URL."""
+        """The filter as the query parameters of a URL."""
         return {name: value for name, value in (("workflow", self.workflow), ("text", self.text)) if value}
 
     def matches(self, request: Request) -> bool:
-        """Return whether a request, as the reader sees it, passes."""
+        """Return whether a request passes the filter. Pass the request as the user sees it, after any redaction."""
         return self.workflow in ("", request.workflow) and has_words(request, self.text, self.mark)
 
 
@@ -47,7 +61,10 @@ _UNFILTERED = InboxFilter()
 
 
 async def voter_slot_or_denial(state: ScopedState, request: Request) -> VoterSlot | str:
-    """Return the voter slot in which the user may answer now, or the denial reason as text; empty if closed."""
+    """Return the voter slot in which the user may answer a request now, or a sentence that says why they may not.
+
+    The result is "" if the request is closed.
+    """
     if request.status != "open":
         return ""
     if request.damaged:
@@ -56,6 +73,7 @@ async def voter_slot_or_denial(state: ScopedState, request: Request) -> VoterSlo
         if request.kind == "attention":
             return "Only people with the role operator can answer this."
         return "Only people with the role approver can answer this."
+    # `strict` keeps people from approving runs that they started, as long as somebody else could answer.
     slot = await state.services.open_requests.voter_slot(
         request.id, state.principal.name, strict=state.principal.strict
     )
@@ -90,30 +108,33 @@ async def denial_text(state: ScopedState, request: Request) -> str:
 
 
 async def answerable(state: ScopedState, open_requests: list[Request]) -> list[Request]:
-    """Return those of a run's open requests that wait for the user.
+    """Return the open requests of one run that the user may answer.
 
-    If there are none, return those that another user must answer because this one started the run.
+    If there are none, return the requests that the user's role could answer but whose run the user has started, so that
+    another user must answer them.
     """
     if not open_requests:
         return []
     request_filter = RequestFilter(person=state.principal.name, run_id=open_requests[0].run_id)
-    mine = list((await state.engine.requests(request_filter, limits.PAGE_SIZE, None)).items)
-    me, may = identity(state.principal.name), state.principal.may
-    return mine or [
-        one for one in open_requests if me in map(identity, one.started_by) and may(permission_to_answer(one.kind))
+    own_requests = list((await state.engine.requests(request_filter, limits.PAGE_SIZE, None)).items)
+    user, may = identity(state.principal.name), state.principal.may
+    return own_requests or [
+        request
+        for request in open_requests
+        if user in map(identity, request.started_by) and may(permission_to_answer(request.kind))
     ]
 
 
 def vote_of(principal: Principal, request: Request) -> bool | None:
-    """Return the user's latest vote; None without one."""
+    """Return True if the user's latest vote approved a request, False if it rejected it, and None without a vote."""
     person = identity(principal.name)
-    votes = [one.approved for one in request.responses if identity(one.by) == person]
+    votes = [response.approved for response in request.responses if identity(response.by) == person]
     return votes[-1] if votes else None
 
 
 def has_answered(principal: Principal, request: Request) -> bool:
     """Return whether the user has voted on or answered a request."""
-    return any(identity(one.by) == identity(principal.name) for one in request.responses)
+    return any(identity(response.by) == identity(principal.name) for response in request.responses)
 
 
 def urgency(request: Request) -> tuple[bool, datetime, datetime]:
@@ -121,48 +142,69 @@ def urgency(request: Request) -> tuple[bool, datetime, datetime]:
     return request.expires_at is None, request.expires_at or request.opened_at, request.opened_at
 
 
-async def waiting(state: ScopedState, only: InboxFilter) -> tuple[list[Request], list[Request], bool]:
-    """Return the requests that the user may answer and all they see, most urgent first, and whether there are more."""
-    everything, has_more = await oldest(state, None, MAX_INBOX_REQUESTS, only)
-    may_have_own = (everything or has_more) and state.principal.may(Permission.ANSWER)
-    mine = (await oldest(state, state.principal.name, MAX_INBOX_REQUESTS, only))[0] if may_have_own else []
-    return sorted(mine, key=urgency), sorted(everything, key=urgency), has_more
+async def waiting(state: ScopedState, inbox_filter: InboxFilter) -> tuple[list[Request], list[Request], bool]:
+    """Return the contents of the inbox.
+
+    Returns:
+        The open requests that the user may answer, all open requests that the user can see, and whether more exist than
+        were read. Both lists have the most urgent request first.
+    """
+    # None selects the requests for everyone.
+    all_requests, has_more = await oldest(state, None, MAX_INBOX_REQUESTS, inbox_filter)
+    may_have_own = (all_requests or has_more) and state.principal.may(Permission.ANSWER)
+    own_requests = (
+        (await oldest(state, state.principal.name, MAX_INBOX_REQUESTS, inbox_filter))[0] if may_have_own else []
+    )
+    return sorted(own_requests, key=urgency), sorted(all_requests, key=urgency), has_more
 
 
 async def count(state: ScopedState) -> tuple[int, str]:
-    """Return how many inbox requests wait for the user, and the badge text: ``100+`` if there may be more."""
+    """Return how many inbox requests wait for the user, and the badge text, such as ``100+`` if there may be more."""
     if not state.principal.may(Permission.ANSWER):
         return 0, ""
-    found, has_more = await oldest(state, state.principal.name)
-    return len(found), f"{len(found)}+" if has_more else str(len(found))
+    requests, has_more = await oldest(state, state.principal.name)
+    return len(requests), f"{len(requests)}+" if has_more else str(len(requests))
 
 
 async def oldest(
-    state: ScopedState, person: str | None, limit: int = _MAX_COUNTED, only: InboxFilter = _UNFILTERED
+    state: ScopedState, person: str | None, limit: int = _MAX_COUNTED, inbox_filter: InboxFilter = _UNFILTERED
 ) -> tuple[list[Request], bool]:
-    """Return the oldest open inbox requests of one user or all, up to `limit` per kind, and whether there are more."""
+    """Return the oldest open inbox requests that the user can see, and whether there may be more.
+
+    Args:
+        state: the server's state for the current user.
+        person: only requests that this person may answer; None for all.
+        limit: how many requests of each kind to read. A text search may return more, because it adds whole pages.
+        inbox_filter: which requests to keep.
+    """
 
     async def of_kind(kind: str) -> tuple[list[Request], bool]:
-        found, cursor = list[Request](), None
-        for _ in range(0, _MAX_SEARCHED if only.text else limit, limits.PAGE_SIZE):
+        requests, cursor = list[Request](), None
+        # Each iteration reads one page. The engine cannot search text, so a search scans more and filters here.
+        for _ in range(0, _MAX_SEARCHED if inbox_filter.text else limit, limits.PAGE_SIZE):
+            # True selects the open requests.
             request_filter = RequestFilter(
-                True, person, kind, workflows=frozenset([only.workflow]) if only.workflow else None
+                True, person, kind, workflows=frozenset([inbox_filter.workflow]) if inbox_filter.workflow else None
             )
             page = await state.engine.requests(request_filter, min(limit, limits.PAGE_SIZE), cursor)
-            found += filter(only.matches, page.items)
+            requests += filter(inbox_filter.matches, page.items)
             cursor = page.next_cursor
-            if cursor is None or len(found) >= limit:
+            if cursor is None or len(requests) >= limit:
                 break
-        return found, cursor is not None
+        return requests, cursor is not None
 
-    pages = await asyncio.gather(*map(of_kind, INBOX_KINDS))
-    return [one for found, _ in pages for one in found], any(has_more for _, has_more in pages)
+    results = await asyncio.gather(*map(of_kind, INBOX_KINDS))
+    return [request for requests, _ in results for request in requests], any(has_more for _, has_more in results)
 
 
-async def next_of(state: ScopedState, view: str, after: Request, only: InboxFilter = _UNFILTERED) -> str | None:
-    """Return the id of the next request in a list view that the user may answer, wrapping around at the end."""
-    mine, everything, _ = await waiting(state, only)
-    items = [one for one in (everything if view == "all" else mine) if one.id != after.id]
-    following = [one for one in items if urgency(one) >= urgency(after)]
-    answerable_ids = {one.id for one in mine}
-    return next((one.id for one in (*following, *items) if one.id in answerable_ids), None)
+async def next_of(state: ScopedState, view: str, after: Request, inbox_filter: InboxFilter = _UNFILTERED) -> str | None:
+    """Return the id of the next inbox request that the user may answer; None if there is no other.
+
+    The search follows the order of urgency from `after`, and wraps around at the end. `view` is the inbox's list: "all"
+    for all requests, and anything else for the user's own.
+    """
+    own_requests, all_requests, _ = await waiting(state, inbox_filter)
+    others = [request for request in (all_requests if view == "all" else own_requests) if request.id != after.id]
+    following = [request for request in others if urgency(request) >= urgency(after)]
+    answerable_ids = {request.id for request in own_requests}
+    return next((request.id for request in (*following, *others) if request.id in answerable_ids), None)

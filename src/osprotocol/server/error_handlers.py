@@ -1,4 +1,9 @@
-"""Exception handlers: an error page for browsers, and a problem document for programs."""
+"""Turns the exceptions of routes into responses: an error page for browsers, and a problem document for programs.
+
+A *problem document* is the JSON that `http/problems.py` builds. The request's path decides which form is sent; see
+`is_page`. Starlette calls the handler that `install` has registered for the exception's nearest base class. Each
+handler is typed as Starlette requires, and narrows the exception with an assertion.
+"""
 
 from __future__ import annotations
 
@@ -30,31 +35,35 @@ _log = logging.getLogger("osprotocol.server")
 
 
 async def _on_error(request: Request, error: Exception) -> Response:
+    """Respond to one of the library's own errors. A browser that is not signed in is redirected to sign in."""
     assert isinstance(error, OSProtocolError)
     if isinstance(error, NotSignedInError) and is_page(request):
-        query = request.url.remove_query_params("code").query  # the code of an invalid link
+        # After signing in, the user returns to this page. Drop the code of a link, which has proved invalid.
+        query = request.url.remove_query_params("code").query
         path = request.url.path + (f"?{query}" if query else "")
         location = f"{_SIGN_IN}?next={quote(path, safe='/')}" if request.method == "GET" else _SIGN_IN
         return see(location)
     if is_page(request):
         try:
             return await error_page(request, error)
-        except EngineError as failure:  # the navigation needs the database
+        except EngineError as failure:  # The error page reads the database for its navigation bar.
             _log.error("%s %s: %s", request.method, request.url.path, failure)
             return outage_response(request)
     if error.http_status >= HTTPStatus.INTERNAL_SERVER_ERROR:
         _log.error("%s %s: %s", request.method, request.url.path, error)
+    # During a database outage, Prometheus gets the metric that reports it instead of an error.
     is_scrape = request.url.path == "/metrics"
     return outage_response(request) if is_scrape and is_outage(error) else error_response(error)
 
 
 async def _on_validation_error(request: Request, error: Exception) -> Response:
-    """Handle an invalid path or query parameter."""
+    """Respond to a path or query parameter that FastAPI has rejected, as an `InvalidValueError`."""
     assert isinstance(error, RequestValidationError)
-    problems = shorten_problems([(path_of(item["loc"][1:]), str(item["msg"])) for item in error.errors()])
-    sources = sorted({str(one["loc"][0]) for one in error.errors()})
-    what = f"{' and '.join(sources)} of the request" if sources else "request"
-    return await _on_error(request, InvalidValueError(what, problems))
+    # "loc" is the parameter's source, such as "query" or "path", followed by its name.
+    problems = shorten_problems([(path_of(failure["loc"][1:]), str(failure["msg"])) for failure in error.errors()])
+    sources = sorted({str(failure["loc"][0]) for failure in error.errors()})
+    subject = f"{' and '.join(sources)} of the request" if sources else "request"
+    return await _on_error(request, InvalidValueError(subject, problems))
 
 
 class _HttpError(UsageError):
@@ -70,21 +79,29 @@ class _HttpError(UsageError):
 
 
 async def _on_http_exception(request: Request, error: Exception) -> Response:
+    """Respond to an error of Starlette's router, such as an unknown path or an unsupported method."""
     assert isinstance(error, HTTPException)
-    advice = {404: "no such path; docs/http-api.md lists them", 405: f"{request.method} is not allowed for this path"}
+    detail_by_status = {
+        404: "no such path; docs/http-api.md lists them",
+        405: f"{request.method} is not allowed for this path",
+    }
     if is_page(request):
         status = error.status_code
         if status == HTTPStatus.METHOD_NOT_ALLOWED and request.method == "GET":
             status = HTTPStatus.NOT_FOUND  # the path only accepts form posts
-        advice[404] = "this page does not exist"
-        return await _on_error(request, _HttpError(status, advice.get(status, error.detail)))
-    return http_problem(error.status_code, advice.get(error.status_code, error.detail), error.headers)
+        detail_by_status[404] = "this page does not exist"
+        return await _on_error(request, _HttpError(status, detail_by_status.get(status, error.detail)))
+    return http_problem(error.status_code, detail_by_status.get(error.status_code, error.detail), error.headers)
 
 
 async def _on_unexpected(request: Request, error: Exception) -> Response:
+    """Respond with status 500, naming only the exception's type.
+
+    Starlette raises the exception again afterwards, so that uvicorn logs its traceback.
+    """
     detail = f"an unexpected {type(error).__name__}; see the server's log"
     if is_page(request):
-        with suppress(Exception):  # the navigation may be what fails
+        with suppress(Exception):  # The full error page may fail for the same reason.
             return await error_page(request, _HttpError(HTTPStatus.INTERNAL_SERVER_ERROR, detail))
         return plain_error_page(request, "That did not work", f"The cause is {detail}.", 500)
     problem = Problem(
@@ -101,5 +118,5 @@ def install(app: FastAPI) -> None:
         HTTPException: _on_http_exception,
         Exception: _on_unexpected,
     }
-    for kind, handler in handlers.items():
-        app.add_exception_handler(kind, handler)
+    for exception_type, handler in handlers.items():
+        app.add_exception_handler(exception_type, handler)

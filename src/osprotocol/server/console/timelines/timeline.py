@@ -1,4 +1,13 @@
-"""A run's history, built from its events: bars, attempts, pauses and the time spent in each status. Pure."""
+"""Builds the history that the console shows for a run from the run's events, without any I/O.
+
+`Timeline` turns each operation and each request to a person into a `Bar`, and records attempts, pauses and statuses as
+`Span` objects. `cache.py` and `recent.py` feed it events, and `waterfall.py` lays out the result as a chart. `clocks`
+sums up where the run's time went.
+
+A retry lists positions in its event. A *forgotten* operation executes again, so its bar is *superseded* and the
+repetition gets a new bar. An *offered* result may be reused, and then keeps its bar. In this file, an *attempt* is
+always one of the whole run, and a *try* is one execution of a step.
+"""
 
 from __future__ import annotations
 
@@ -23,12 +32,14 @@ from osprotocol.protocol.snapshot import ExecutionProgress
 _START_EVENTS = frozenset(("step.started", "step.retrying", "sleep.started", "child.started"))
 _END_EVENTS = frozenset(("step.completed", "step.failed", "sleep.completed", "child.completed"))
 _WAIT_ENDS = frozenset((STEP_WOKEN, STEP_QUEUED, "step.retrying", "step.completed", "step.failed"))
+"""The event types that end a step's wait for a concurrency or rate limit."""
 _FINAL = frozenset(("completed", "failed", "cancelled"))
 _UNFINISHED = ("in-progress", "awaiting", "pending")
 _STATE_BY_OUTCOME = {
     **dict.fromkeys(("completed", "approved", "answered"), "completed"),
     **dict.fromkeys(("failed", "rejected", "expired", "skipped"), "failed"),
 }
+"""Maps `Bar.outcome` to the `Bar.activity` of an ended bar. Any other outcome counts as cancelled."""
 _CAPTION_CHARACTERS = 60
 
 
@@ -45,27 +56,30 @@ class Bar:
 
     Attributes:
         key: the operation's position in the journal, or the request's id.
-        kind: ``step``, ``sleep``, ``child``, ``approval``, ``input`` or ``attention``.
+        kind: ``step``, ``sleep``, ``child``, or the kind of a request: ``approval``, ``input`` or ``attention``.
+        name: the operation's name, or the request's prompt.
         position: the position in the journal; None for a request that was added to the run from outside.
         started_at: the start time; for a step that is retried before its outcome is known, that of its first failure.
-        outcome: ``completed``, ``failed``, ``skipped``, or how a request closed; "" while it is unfinished.
-        attempt: the attempt of the run in which it started.
-        failures: the failed tries of a step that is retried.
-        limit_waits: the waits of a step's tries, each with the name of the limit and the reason.
+        attempt: the attempt of the run in which the bar started.
+        ended_at: None while the bar is unfinished.
+        outcome: ``completed``, ``failed``, ``skipped``, ``cancelled``, or how a request closed. It is ``abandoned`` if
+            the work stopped without a result, and "" while the bar is unfinished.
+        failures: the failed tries of a step that were followed by a retry.
+        limit_waits: the periods in which a step waited for a limit, each with the limit's name and the reason.
         tries: the number of tries so far.
-        last_try_at: when the latest try started, if known.
-        is_superseded: whether a later attempt of the run repeats it.
-        is_inherited: whether it was copied from the run that this one retries or forks.
-        event: the number of the event that holds its result or its request.
+        last_try_at: when the last try started; None until an event reports the operation's end.
+        is_superseded: whether a retry of the run executes the operation again, with a new bar.
+        is_inherited: whether the bar was copied from the run that this run retries or forks.
+        event: the number of the event that holds the result or the request.
         run_id: the id of the child run, or of the run that `ctx.start` started.
-        by: who closed the request.
+        by: the person who closed the request.
         progress: the progress that a running step reports.
-        title: the step's title, if its function provides one.
+        title: the title that a step's function provides, or the title of `run`.
         arguments: the arguments of a failed step.
         item: the text that names the item of a failed step in a fan-out.
-        run: the run `run_id` as it is now; see `Timeline.with_runs`.
-        is_undo: whether it is a step or request of a saga's rollback, or stands for an undo that was skipped.
-        is_rolled_back: whether it is in the block of a saga whose undos have all finished.
+        run: the current state of the run `run_id`. Only `Timeline.with_runs` sets it.
+        is_undo: whether the bar is a step or request of a saga's rollback, or stands for an undo that was skipped.
+        is_rolled_back: whether the bar is in the block of a saga whose undos have all finished.
     """
 
     key: str
@@ -95,7 +109,7 @@ class Bar:
 
     @property
     def is_lasting(self) -> bool:
-        """Whether neither a later attempt nor a rollback has touched the operation."""
+        """Whether the operation still counts: it is neither superseded, nor an undo, nor rolled back."""
         return not (self.is_superseded or self.is_undo or self.is_rolled_back)
 
     @property
@@ -105,24 +119,24 @@ class Bar:
 
     @property
     def is_queued(self) -> bool:
-        """Whether a try of the step waits for its limit."""
+        """Whether the step is currently waiting for a limit."""
         return self.ended_at is None and bool(self.limit_waits) and self.limit_waits[-1].ended_at is None
 
     @property
     def work_started_at(self) -> datetime | None:
-        """When the work began that follows any wait for a limit; None while the step still waits."""
+        """When the work began, after any wait for a limit; None while the step is still waiting."""
         if not self.limit_waits:
             return self.started_at
         return self.last_try_at or self.limit_waits[-1].ended_at
 
     @property
     def url_key(self) -> str:
-        """The bar's identifier in URLs. It includes the attempt if a later attempt repeats the key."""
+        """The bar's identifier in URLs. A superseded bar adds its attempt, as in ``3@1``, because its key repeats."""
         return f"{self.key}@{self.attempt}" if self.is_superseded else self.key
 
     @property
     def activity(self) -> str:
-        """What the operation, or the run that it started, is doing; or how it ended."""
+        """A word such as ``running`` or ``failed`` for the operation or, if known, for the run that it started."""
         if self.run is not None:
             return self.run.activity
         if self.ended_at is not None:
@@ -135,33 +149,38 @@ class Bar:
 
     @property
     def state(self) -> str:
-        """The bar's state, expressed as the matching run status."""
+        """The run status that corresponds to `activity`, such as ``in-progress`` for ``running``."""
         return STATUS_BY_ACTIVITY[self.activity]
 
     @property
     def status_word(self) -> str:
-        """As `activity`, with the exact outcome of an operation, such as ``approved``."""
+        """The exact outcome of an ended operation, such as ``approved``; otherwise the same as `activity`."""
         return self.outcome if self.outcome and self.run is None else self.activity
 
     @property
     def caption(self) -> str:
-        """Text that distinguishes the bar from others of its name: its title, item or scalar arguments, if any."""
+        """Text that distinguishes bars with the same name: the title, the item or the scalar arguments; or ""."""
         if self.title or self.item:
             return self.title or self.item
         values = (self.arguments or {}).values()
-        text = ", ".join(str(one) for one in values if isinstance(one, str | int | float) and not isinstance(one, bool))
+        text = ", ".join(
+            str(value) for value in values if isinstance(value, str | int | float) and not isinstance(value, bool)
+        )
         return text if len(text) <= _CAPTION_CHARACTERS else f"{text[: _CAPTION_CHARACTERS - 1]}…"
 
-    def last_failures(self, most: int, final_error: dict[str, Any] | None) -> list[FailedTry]:
-        """Return the last failed tries, without repeating a text.
+    def last_failures(self, limit: int, final_error: dict[str, Any] | None) -> list[FailedTry]:
+        """Return the last failed tries for display, with repeated error texts shortened.
+
+        An error that equals the final error becomes "failed", and one that equals the previous error "the same".
 
         Args:
-            most: how many to return.
-            final_error: the error with which the step failed, if it did. The page shows that by itself.
+            limit: the maximum number of tries to return.
+            final_error: the error with which the step failed, which the page shows separately; None if it has not
+                failed.
         """
         final_text = None if final_error is None else _error_text(final_error)
         listed, previous_text = [], None
-        for failed in self.failures[-most:]:
+        for failed in self.failures[-limit:]:
             if failed.error == final_text:
                 listed.append(FailedTry(failed.at, "failed"))
             else:
@@ -190,7 +209,7 @@ class Span:
 
 
 class Timeline:
-    """Builds a run's history incrementally from its events, in order.
+    """The history of a run's current chapter, built incrementally by passing the run's events to `feed` in order.
 
     Args:
         after: the number of the event before the first one to be fed.
@@ -198,11 +217,16 @@ class Timeline:
     Attributes:
         event: the number of the last event applied.
         chapter: the number of the run's chapter; None for the first. Earlier chapters are discarded.
-        skipped: how many events of the chapter were left out before those of its bars.
+        skipped: how many events at the start of a long chapter were not fed. `recent.py` sets it.
         bars: the bars in order of their first event; `rows` sorts them by start time.
-        running_steps: the steps reported as long-running, by key.
-        saves_checkpoints: whether an event has said that a step stores checkpoints.
-        created_at, ended_at: when the run started and ended.
+        attempts: a span for each attempt of the run, oldest first.
+        pauses: a span for each time that the run was paused.
+        statuses: a span for each period that the run spent in one status.
+        created_at: when the run or its chapter started; None before that event has been fed.
+        ended_at: when the run ended; None while it is unfinished.
+        latest_at: the time of the last event applied.
+        running_steps: the unfinished steps that a ``steps.running`` event has reported as long-running, by key.
+        saves_checkpoints: whether an event has announced that a step stores checkpoints.
     """
 
     def __init__(self, after: int = 0) -> None:
@@ -219,11 +243,18 @@ class Timeline:
         self.running_steps: dict[str, Bar] = {}
         self.saves_checkpoints = False
         self._current_bars: dict[str, Bar] = {}
+        """The bars that later events update, by position.
+
+        A request is under ``?POSITION``, or under its id if it has no position.
+        """
         self._reusable_bars: dict[str, Bar] = {}
+        """The bars whose results a retry has offered for reuse, by position. See `_try_reuse`."""
         self._bar_by_request_id: dict[str, Bar] = {}
         self._rows: list[Bar] | None = None
+        """The cached result of `rows`; None after any change."""
         self._undos = UndoTracker()
         self._bars_by_block: dict[str, list[Bar]] = {}
+        """The bars inside each saga block, by the block's position, so that a rollback can mark them."""
 
     def feed(self, events: Iterable[Event | EventHead]) -> None:
         """Apply events, skipping those that were already applied."""
@@ -243,7 +274,10 @@ class Timeline:
         return self._rows
 
     def with_runs(self, outline_by_id: Mapping[str, Outline]) -> Timeline:
-        """Return a copy for one page, whose bars know their runs. Timelines are cached, and those runs change."""
+        """Return a timeline in which each bar that started a run has that run's current state in `Bar.run`.
+
+        This timeline is not modified, because it is cached and the state of those runs changes between page loads.
+        """
 
         def with_run(bar: Bar) -> Bar:
             run = outline_by_id.get(bar.run_id or "")
@@ -251,13 +285,13 @@ class Timeline:
 
         if not outline_by_id:
             return self
-        shown = copy(self)
-        shown.bars = [with_run(bar) for bar in self.bars]
-        shown._rows = None
-        return shown
+        timeline = copy(self)
+        timeline.bars = [with_run(bar) for bar in self.bars]
+        timeline._rows = None
+        return timeline
 
     def find(self, url_key: str) -> Bar | None:
-        """Return the bar with this URL key, or the latest with this key. A request also matches by its position."""
+        """Return the latest bar with this URL key or key, or else with this position; None if there is none."""
         for bar in reversed(self.bars):
             if url_key in (bar.key, bar.url_key):
                 return bar
@@ -275,7 +309,7 @@ class Timeline:
 
     @property
     def may_have_checkpoints(self) -> bool:
-        """Whether the chapter's steps store checkpoints, or the events that were left out may say so."""
+        """Whether the chapter's steps store checkpoints, or might do so because some events were skipped."""
         return self.saves_checkpoints or self.skipped > 0
 
     # ---------------------------------------------------------- applying events
@@ -292,12 +326,15 @@ class Timeline:
                 self.created_at = event.at
             case "run.continued":
                 self._begin_chapter(event)
+            # A worker may claim the run several times in one attempt, for example after it was parked.
             case "run.claimed" if int(data.get("attempt", 0)) > self.attempt:
                 self.attempts.append(Span(str(data["attempt"]), event.at))
             case "run.retrying":
                 self._apply_retry(event.at, data)
-            case "run.offered" if self.attempts:  # a retry has planned again
+            # Within an attempt, this event means that the run's next pass treats the journal as a retry would.
+            case "run.offered" if self.attempts:
                 self._supersede(event.at, data)
+            # Before the first attempt, it lists records that were copied from a retried or forked run.
             case "run.offered":
                 self._set_aside(data)
             case "run.paused":
@@ -317,8 +354,10 @@ class Timeline:
                 bar = self._current_bars.get(f"?{event.key}")
                 if bar is not None and bar.ended_at is None:
                     bar.ended_at, bar.outcome = event.at, "answered"
-            case kind if (
-                event.key is not None and kind in _START_EVENTS | _END_EVENTS and not self._try_reuse(event, data)
+            # The start, retry or end of an operation. If the event only reuses an earlier result, `_try_reuse` restores
+            # the old bar instead.
+            case event_type if (
+                event.key is not None and event_type in _START_EVENTS | _END_EVENTS and not self._try_reuse(event, data)
             ):
                 self._apply_operation(event, event.key, data)
 
@@ -331,7 +370,8 @@ class Timeline:
         if event.type == STEP_QUEUED:
             data = event.data if isinstance(event.data, dict) else {}
             bar = bar or self._add_bar(key, key, "step", event.name or "step", key, event.at)
-            bar.ended_at, bar.outcome, bar.last_try_at = None, "", None  # its worker may have died during a try
+            # Reopen the bar, which was marked as abandoned if the step's worker died during a try.
+            bar.ended_at, bar.outcome, bar.last_try_at = None, "", None
             bar.limit_waits += (Span(str(data.get("limit", "")), event.at, None, data.get("reason")),)
 
     def _follow_undos(self, event: Event | EventHead) -> None:
@@ -344,18 +384,22 @@ class Timeline:
             bar.ended_at, bar.outcome = event.at, "skipped"
         if event.type == STARTED:
             self._bars_by_block[position] = []
+        # If a person has skipped an undo, the block's steps do not count as rolled back.
         elif event.type == ROLLED_BACK and not data.get("skipped"):
             for bar in self._bars_by_block.pop(group_of(position), ()):
                 bar.is_rolled_back = not bar.is_undo
 
     def _note_in_blocks(self, bar: Bar, position: str) -> None:
+        """Mark a new bar as an undo if a rollback is under way, and add it to each saga block that contains it."""
         bar.is_undo = self._undos.is_undo(position)
         for group in groups_around(position) if self._bars_by_block else ():
             if group in self._bars_by_block:
                 self._bars_by_block[group].append(bar)
 
     def _begin_chapter(self, event: Event | EventHead) -> None:
+        """Discard the history so far. Only the run's status and its current pause carry over to the new chapter."""
         status, pause = self.statuses[-1].name if self.statuses else "in-progress", self.pause
+        # Reset every attribute to its initial value.
         self.__dict__.update(vars(Timeline(self.event)))
         self.chapter, self.created_at, self.latest_at = event.name, event.at, event.at
         self._enter_status(status, event.at)
@@ -363,7 +407,11 @@ class Timeline:
             self.pauses.append(Span(pause.name, event.at, None, pause.reason))
 
     def _try_reuse(self, event: Event | EventHead, data: dict[str, Any]) -> bool:
-        """Return whether the event only reuses a record from before a retry; if so, make its bar current again."""
+        """Return whether the event only reuses a result from before a retry; if so, make the old bar current again.
+
+        A reused result is an end event with the old bar's name and no ``startedAt``. In either case, the old bar stops
+        being reusable.
+        """
         bar = self._reusable_bars.pop(event.key or "", None)
         if bar is None or event.type not in _END_EVENTS or "startedAt" in data or bar.name != event.name:
             return False
@@ -371,6 +419,7 @@ class Timeline:
         return True
 
     def _enter_status(self, status: str, at: datetime) -> None:
+        """Begin the span of a new status. A final status also ends the open attempt, pause and bars."""
         if self.statuses:
             self.statuses[-1].ended_at = at
         self.statuses.append(Span(status, at))
@@ -384,9 +433,11 @@ class Timeline:
                 bar.ended_at, bar.outcome = at, "cancelled" if status == "cancelled" else "abandoned"
 
     def _apply_retry(self, at: datetime, data: dict[str, Any]) -> None:
+        """End the attempt that has failed, and supersede the bars that the next attempt executes again."""
         if self.attempts:
             self.attempts[-1].ended_at, self.attempts[-1].reason = at, _error_text(data)
-        queued = [key for key, bar in self._current_bars.items() if bar.is_queued]  # they leave their queues
+        # Steps that wait for a limit leave their queues at a retry, so their bars are superseded too.
+        queued = [key for key, bar in self._current_bars.items() if bar.is_queued]
         self._supersede(at, {**data, "forgotten": [*data.get("forgotten", ()), *queued]})
 
     def _supersede(self, at: datetime, data: dict[str, Any]) -> None:
@@ -400,13 +451,18 @@ class Timeline:
                     bar.ended_at, bar.outcome = bar.ended_at or at, bar.outcome or "abandoned"
 
     def _set_aside(self, data: dict[str, Any]) -> None:
-        """Set aside the bars of reusable records, in case the code repeats the same operations."""
+        """Move the bars of the positions that an event offers for reuse to `_reusable_bars`."""
         positions = [position for position in data.get("offered", ()) if position in self._current_bars]
         self._reusable_bars |= {position: self._current_bars.pop(position) for position in positions}
 
     def _add_bar(
         self, current_key: str, key: str, kind: str, name: str, position: str | None, started_at: datetime
     ) -> Bar:
+        """Create a bar, and store it in `_current_bars` under `current_key`.
+
+        For an operation, `current_key`, `key` and `position` are all the same. They differ only for a request. A bar
+        that appears before the first attempt was copied from another run.
+        """
         bar = Bar(key, kind, name, position, started_at, self.attempt, is_inherited=not self.attempts)
         self.bars.append(bar)
         self._note_in_blocks(bar, position or "")
@@ -414,11 +470,14 @@ class Timeline:
         return bar
 
     def _started_at(self, event: Event | EventHead, data: dict[str, Any]) -> datetime:
+        """Return the ``startedAt`` in `data`, or else the event's time, but never a time before `created_at`."""
+        # This is a datetime in an `EventHead`, and ISO text in an `Event` or in the entry of a running step.
         reported = data.get("startedAt")
         started_at = datetime.fromisoformat(reported) if isinstance(reported, str) else reported or event.at
         return max(started_at, self.created_at) if self.created_at is not None else started_at
 
     def _apply_running_steps(self, event: Event | EventHead, data: dict[str, Any]) -> None:
+        """Apply a ``steps.running`` event, which lists the long-running steps with their try and progress."""
         for step in data.get("steps", ()):
             key, progress = str(step["key"]), step.get("progress")
             bar = self._current_bars.get(key) or self._add_bar(
@@ -428,7 +487,8 @@ class Timeline:
             bar.progress = None if progress is None else ExecutionProgress(**progress)
             bar.title = step.get("title")
             self.running_steps[key] = bar
-            if bar.is_queued:  # a deploy has removed its limit
+            # A step runs without having been woken if a deploy has removed its limit.
+            if bar.is_queued:
                 _end_limit_wait(bar, self._started_at(event, step))
 
     def _abandon_running_steps(self, at: datetime) -> None:
@@ -445,7 +505,8 @@ class Timeline:
         self.running_steps.pop(key, None)
         bar.event = event.number
         bar.title = data.get("title")
-        if phase == "started" or kind == "child":  # the end of a long run may lack a child's start
+        # Any event of a child supplies its id, because its start may be among the skipped events.
+        if phase == "started" or kind == "child":
             bar.run_id = data.get("runId") or bar.run_id
         if phase in ("retrying", "failed"):
             bar.arguments = data.get("arguments", bar.arguments)
@@ -460,6 +521,7 @@ class Timeline:
             bar.tries = int(data.get("attempts", bar.tries)) if phase == "failed" else bar.tries
 
     def _apply_request(self, event: Event | EventHead, data: dict[str, Any]) -> None:
+        """Add a bar for a request, or reopen the bar that the request already has."""
         request_id = str(data.get("requestId"))
         existing = self._bar_by_request_id.get(request_id)
         if existing is not None:
@@ -506,24 +568,27 @@ class Clocks:
 def clocks(timeline: Timeline, now: datetime) -> Clocks:
     """Return the breakdown of the run's elapsed time."""
     zero = timedelta(0)
-    spent, paused = dict.fromkeys(_UNFINISHED, zero), dict.fromkeys(_UNFINISHED, zero)
+    time_by_status, paused_by_status = dict.fromkeys(_UNFINISHED, zero), dict.fromkeys(_UNFINISHED, zero)
     for span in timeline.statuses:
-        if span.name in spent:
-            spent[span.name] += span.length(now)
+        if span.name in time_by_status:
+            time_by_status[span.name] += span.length(now)
             for pause in timeline.pauses:
                 overlap = Span(
                     "", max(span.started_at, pause.started_at), min(span.ended_at or now, pause.ended_at or now)
                 )
-                paused[span.name] += overlap.length(now)
+                paused_by_status[span.name] += overlap.length(now)
     until = timeline.ended_at or now
     next_starts = [*(attempt.started_at for attempt in timeline.attempts[1:]), until]
-    ended = [attempt.ended_at for attempt in timeline.attempts]
-    delays = sum((max(zero, next - end) for end, next in zip(ended, next_starts, strict=False) if end), zero)
+    attempt_ends = [attempt.ended_at for attempt in timeline.attempts]
+    # The run stays in progress between a failed attempt and the next, so these delays are subtracted from `active`.
+    delays = sum(
+        (max(zero, next_start - end) for end, next_start in zip(attempt_ends, next_starts, strict=False) if end), zero
+    )
     return Clocks(
-        active=max(zero, spent["in-progress"] - delays),
-        waiting=spent["awaiting"] - paused["awaiting"],
-        paused=paused["awaiting"] + paused["pending"],
-        queued=spent["pending"] - paused["pending"],
+        active=max(zero, time_by_status["in-progress"] - delays),
+        waiting=time_by_status["awaiting"] - paused_by_status["awaiting"],
+        paused=paused_by_status["awaiting"] + paused_by_status["pending"],
+        queued=time_by_status["pending"] - paused_by_status["pending"],
         between=delays,
         total=zero if timeline.created_at is None else max(zero, until - timeline.created_at),
     )

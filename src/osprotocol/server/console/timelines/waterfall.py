@@ -1,7 +1,10 @@
-"""The geometry of a run's waterfall chart: the position of each bar, in per cent of the width. Pure.
+"""Lays out a run's `Timeline` as the waterfall chart of the console, without any I/O.
 
-Hours of waiting would leave no space for seconds of work, so idle intervals can be folded: each gets a fixed width,
-and a mark that shows where time is cut out.
+`waterfall` returns a row for each bar or group of similar bars, which ``_run_timeline.html`` draws. All positions and
+widths are in percent of the chart's width.
+
+Hours of waiting would leave no space for seconds of work, so long idle intervals can be *folded*: each gets a fixed
+width, and a mark that shows where time is cut out.
 """
 
 from __future__ import annotations
@@ -17,25 +20,31 @@ from osprotocol.server.console.timelines.groups import Group, ViewOptions, entri
 from osprotocol.server.console.timelines.timeline import Bar, Span, Timeline
 
 _FOLD_WIDTH = 12.0
+"""The width of each fold, however long its interval is."""
 _MAX_FOLDS = 5
 _MIN_IDLE_SHARE = 0.6
+"""Idle intervals are folded only if together they take more than this share of the displayed time."""
 _MIN_WIDTH = 0.35
+"""The minimum width of a piece, which keeps short operations visible."""
 _MIN_UNFOLDED = timedelta(seconds=1)
+"""Folding is the default if it leaves at least this much time, or `_MIN_UNFOLDED_SHARE` of the displayed time."""
 _MIN_UNFOLDED_SHARE = 0.05
 _TICK_WIDTH = 15.0
+"""The minimum distance between two labels on the time axis."""
 _GAP = 0.25
-"""Members of a group that are closer together than this, in per cent, are drawn as one piece."""
+"""Members of a group that are closer together than this, in percent, are drawn as one piece."""
 _MAX_PAUSES = 20
 _MAX_FAILURE_TICKS = 400
 
 
 class Piece(NamedTuple):
-    """A rectangle in a row, or a band behind all rows. `left` and `width` are in per cent.
+    """A rectangle in a row, or a band behind all rows. `left` and `width` are in percent.
 
     Attributes:
-        style: ``work``, ``delay``, ``wait``, ``sleep``, ``child``, ``pause``, ``attempt``, ``fold``.
-        label: the text that describes it, also for screen readers.
-        state: the operation's `Bar.state`.
+        style: ``work``, ``wait`` (for a person), ``sleep``, ``child`` or ``delay`` in a row; ``pause``, ``attempt`` or
+            ``fold`` for a band. A ``delay`` is drawn as a line, and covers retries and time in a queue.
+        label: the description of a band, also for screen readers.
+        state: the operation's `Bar.state`; "" for delays and bands.
     """
 
     left: float
@@ -46,17 +55,20 @@ class Piece(NamedTuple):
 
     @property
     def right(self) -> float:
-        """The right edge, in per cent."""
+        """The right edge, in percent."""
         return self.left + self.width
 
 
 class Row(NamedTuple):
-    """The row of a bar, or of a group, which is represented by its first bar.
+    """The row of one bar, or of a group of bars.
 
     Attributes:
-        ticks: the positions of failed tries, in per cent.
-        members: the rows of a group.
-        busy_time: how long at least one member of a group was active.
+        bar: the row's bar, or the first bar of its group.
+        pieces: the rectangles to draw.
+        ticks: the positions of a step's failed tries, or of a group's failed members.
+        group: None for the row of a single bar.
+        members: the rows of the group's displayed members.
+        busy_time: how long at least one member of the group was active.
     """
 
     bar: Bar
@@ -80,8 +92,12 @@ class Waterfall:
     """A timeline, laid out for drawing.
 
     Attributes:
-        folds: the idle intervals that are folded.
-        can_fold: whether folding would change anything.
+        rows: the displayed rows, in order of their start.
+        attempts: a band for each attempt of the run.
+        pauses: a band for each of the latest pauses.
+        folds: a band for each idle interval that is folded.
+        ticks: the marks on the time axis.
+        can_fold: whether there are idle intervals to fold, regardless of whether they are folded.
         total: the number of operations.
         hidden: the number of earlier rows and groups that are omitted.
     """
@@ -102,17 +118,23 @@ class Waterfall:
 
 
 class Scale:
-    """Maps instants to per cent: linearly, or piecewise if there are folds."""
+    """Maps instants to horizontal positions in percent.
+
+    Each fold gets `_FOLD_WIDTH`, and the remaining time shares the remaining width evenly. `folds` are the start and
+    end of each folded interval, in time order.
+    """
 
     def __init__(self, start: datetime, end: datetime, folds: Sequence[tuple[datetime, datetime]] = ()) -> None:
         self._start = start
         total_s = max((end - start).total_seconds(), 0.001)
-        cut = [((started - start).total_seconds(), (ended - start).total_seconds()) for started, ended in folds]
-        unfolded_s = max(total_s - sum(ended - started for started, ended in cut), 0.001)
-        percent_per_s = (100.0 - _FOLD_WIDTH * len(cut)) / unfolded_s
+        folds_s = [((started - start).total_seconds(), (ended - start).total_seconds()) for started, ended in folds]
+        unfolded_s = max(total_s - sum(ended - started for started, ended in folds_s), 0.001)
+        percent_per_s = (100.0 - _FOLD_WIDTH * len(folds_s)) / unfolded_s
         self.gap = timedelta(seconds=_GAP / percent_per_s)
-        self._marks = [(0.0, 0.0)]  # (seconds, per cent) at which the slope changes
-        for started, ended in cut:
+        """The duration that is drawn `_GAP` wide outside the folds."""
+        self._marks = [(0.0, 0.0)]
+        """The pairs of seconds since the start and percent between which `at` interpolates linearly."""
+        for started, ended in folds_s:
             second, percent = self._marks[-1]
             percent += (started - second) * percent_per_s
             self._marks += [(started, percent), (ended, percent + _FOLD_WIDTH)]
@@ -136,7 +158,10 @@ class Scale:
 
 
 def _busy_intervals(bar: Bar, ended_at: datetime) -> list[tuple[datetime, datetime]]:
-    """Return what must not be folded of a bar: the last try and the failures of a step, or else its two ends."""
+    """Return the intervals of a bar that must not be folded. An instant is an interval of length zero.
+
+    For a step, these are its last try and each failure. Any other bar only waits, so they are its start and its end.
+    """
     if bar.kind != "step":
         return [(bar.started_at, bar.started_at), (ended_at, ended_at)]
     last_try = bar.last_try_at or bar.work_started_at or ended_at, ended_at
@@ -144,19 +169,24 @@ def _busy_intervals(bar: Bar, ended_at: datetime) -> list[tuple[datetime, dateti
 
 
 def idle_stretches(timeline: Timeline, start: datetime, end: datetime) -> list[tuple[datetime, datetime]]:
-    """Return the longest intervals in which no step ran, in time order; none if the work has enough space anyway."""
+    """Return the intervals to fold, in time order: the longest in which no step ran and nothing began or ended.
+
+    An interval must take more than 15% of the time from `start` to `end`, and more than two seconds. The result is
+    empty if the chosen intervals together take at most `_MIN_IDLE_SHARE`, because the work then has enough space.
+    """
     busy: list[tuple[datetime, datetime]] = [(start, start)]
     for bar in timeline.bars:
         busy += _busy_intervals(bar, bar.ended_at or end)
     for span in (*timeline.attempts, *timeline.pauses):
         busy += [(span.started_at, span.started_at), (span.ended_at or end, span.ended_at or end)]
     busy.append((end, end))
-    total, gaps, reached = end - start, [], start
-    for started, ended in sorted(stretch for stretch in busy if stretch[0] <= end):
-        if started > reached:
-            gaps.append((reached, started))
-        reached = max(reached, ended)
+    total, gaps, busy_until = end - start, [], start
+    for started, ended in sorted(interval for interval in busy if interval[0] <= end):
+        if started > busy_until:
+            gaps.append((busy_until, started))
+        busy_until = max(busy_until, ended)
     long_gaps = [gap for gap in gaps if gap[1] - gap[0] > total * 0.15 and gap[1] - gap[0] > timedelta(seconds=2)]
+    # The inner sort puts the longest first, and the outer one restores the time order.
     chosen = sorted(sorted(long_gaps, key=lambda gap: gap[0] - gap[1])[:_MAX_FOLDS])
     idle = sum(((ended - started) for started, ended in chosen), timedelta(0))
     return chosen if idle > total * _MIN_IDLE_SHARE else []
@@ -169,25 +199,26 @@ def waterfall(
 
     Args:
         timeline: the run's history.
-        now: where unfinished bars end.
-        view: the view options.
+        now: the time at which unfinished bars end.
+        view: which bars to show and how to group them; None for the defaults.
         folded: whether to fold long idle intervals. None folds them only if enough time remains, because milliseconds
-        that are drawn as wide as minutes look like long work.
+            that are drawn as wide as minutes look like long work.
     """
-    created = timeline.created_at or now
-    until = max(timeline.ended_at or now, timeline.latest_at or created, created + timedelta(milliseconds=1))
+    created_at = timeline.created_at or now
+    until = max(timeline.ended_at or now, timeline.latest_at or created_at, created_at + timedelta(milliseconds=1))
     bars = timeline.rows()
     shown, hidden = entries(bars, view or ViewOptions())
-    start = created
-    if hidden or (timeline.skipped and shown):  # the displayed rows get the width of the omitted ones
+    start = created_at
+    # If earlier rows are omitted, start the axis at the first displayed row, so that the rest fill the width.
+    if hidden or (timeline.skipped and shown):
         first = shown[0]
         start = min(first.bars[0].started_at if isinstance(first, Group) else first.started_at, until)
-    folds = idle_stretches(timeline, start, until)
+    idle_intervals = idle_stretches(timeline, start, until)
     if folded is None:
-        remains = until - start - sum((ended - started for started, ended in folds), timedelta(0))
-        folded = remains >= min(_MIN_UNFOLDED, (until - start) * _MIN_UNFOLDED_SHARE)
-    cut = folds if folded else []
-    scale = Scale(start, until, cut)
+        unfolded_time = until - start - sum((ended - started for started, ended in idle_intervals), timedelta(0))
+        folded = unfolded_time >= min(_MIN_UNFOLDED, (until - start) * _MIN_UNFOLDED_SHARE)
+    applied_folds = idle_intervals if folded else []
+    scale = Scale(start, until, applied_folds)
 
     def bands(spans: Sequence[Span], style: str, label: Callable[[Span], str]) -> list[Piece]:
         visible = [span for span in spans if (span.ended_at or until) >= start]
@@ -197,12 +228,12 @@ def waterfall(
         return f"Paused by {span.name} for {duration(span.length(until))}"
 
     return Waterfall(
-        rows=[_group_row(one, scale, until) if isinstance(one, Group) else _row(one, scale) for one in shown],
+        rows=[_group_row(entry, scale, until) if isinstance(entry, Group) else _row(entry, scale) for entry in shown],
         attempts=bands(timeline.attempts, "attempt", lambda span: f"Attempt {span.name}"),
         pauses=bands(timeline.pauses[-_MAX_PAUSES:], "pause", pause_label),
-        folds=[scale.piece(started, ended, "fold", rough(ended - started)) for started, ended in cut],
-        ticks=_ticks(scale, created, start, until, cut),
-        can_fold=bool(folds),
+        folds=[scale.piece(started, ended, "fold", rough(ended - started)) for started, ended in applied_folds],
+        ticks=_ticks(scale, created_at, start, until, applied_folds),
+        can_fold=bool(idle_intervals),
         total=len(bars),
         hidden=hidden,
     )
@@ -213,6 +244,7 @@ def _style(bar: Bar) -> str:
 
 
 def _row(bar: Bar, scale: Scale) -> Row:
+    """Return a bar's row. A retried step has a delay line up to its last try, and a tick for each failure."""
     style, state = _style(bar), bar.state
     if bar.kind == "child" and bar.run is not None:
         return Row(bar, _child_pieces(bar, bar.run.started_at, scale))
@@ -220,23 +252,27 @@ def _row(bar: Bar, scale: Scale) -> Row:
         return Row(bar, _limited_pieces(bar, scale), [scale.at(failed.at) for failed in bar.failures])
     if bar.kind != "step" or not bar.failures:
         return Row(bar, [scale.piece(bar.started_at, bar.ended_at, style, state=state)])
-    last = bar.last_try_at or bar.failures[-1].at
-    pieces = [scale.piece(bar.started_at, last, "delay")]
+    delay_ended_at = bar.last_try_at or bar.failures[-1].at
+    pieces = [scale.piece(bar.started_at, delay_ended_at, "delay")]
     if bar.last_try_at is not None:
-        pieces.append(scale.piece(last, bar.ended_at, style, state=state))
+        pieces.append(scale.piece(delay_ended_at, bar.ended_at, style, state=state))
     return Row(bar, pieces, [scale.at(failed.at) for failed in bar.failures])
 
 
 def _limited_pieces(bar: Bar, scale: Scale) -> list[Piece]:
-    """Return a line until the last try of a step that has waited for a limit, and a bar for that try."""
+    """Return the pieces of a step that has waited for a limit: a delay line, and then a rectangle for its last try."""
     began_at = bar.work_started_at
+    # There is no try to draw yet: the step still waits for its limit, or has failed since that wait.
     if began_at is None or any(failed.at > began_at for failed in bar.failures[-1:]):
         return [scale.piece(bar.started_at, bar.ended_at, "delay")]
     return [scale.piece(bar.started_at, began_at, "delay"), scale.piece(began_at, bar.ended_at, "work", "", bar.state)]
 
 
 def _child_pieces(bar: Bar, began_at: datetime | None, scale: Scale) -> list[Piece]:
-    """Return a line for the time that a child run was queued, and a bar from when it began."""
+    """Return a delay line for the time that a child run was queued, and a rectangle for the rest.
+
+    `began_at` is when the child began to execute; None if it has not.
+    """
     if began_at is None:
         return [scale.piece(bar.started_at, bar.ended_at, "delay")]
     work = scale.piece(max(began_at, bar.started_at), bar.ended_at, "child", state=bar.state)
@@ -245,19 +281,19 @@ def _child_pieces(bar: Bar, began_at: datetime | None, scale: Scale) -> list[Pie
 
 def _group_row(group: Group, scale: Scale, until: datetime) -> Row:
     """Return a group's row: the intervals that its members cover, with a tick where one failed."""
-    style, stretches = _style(group.bars[0]), _merged_intervals(group.bars, scale.gap, until)
+    style, intervals = _style(group.bars[0]), _merged_intervals(group.bars, scale.gap, until)
     is_all_queued = style == "child" and all(bar.run and bar.run.started_at is None for bar in group.bars)
     style = "delay" if is_all_queued else style
     pieces = _limit_line(group.bars, scale, until)
-    pieces += [scale.piece(started, ended, style, state="completed") for started, ended in stretches]
-    failed = {scale.at(bar.ended_at) for bar in group.bars if bar.state == "failed" and bar.ended_at is not None}
+    pieces += [scale.piece(started, ended, style, state="completed") for started, ended in intervals]
+    failure_ticks = {scale.at(bar.ended_at) for bar in group.bars if bar.state == "failed" and bar.ended_at is not None}
     members = [_row(bar, scale) for bar in group.shown]
-    busy_time = sum((ended - started for started, ended in stretches), timedelta(0))
-    return Row(group.bars[0], pieces, sorted(failed)[:_MAX_FAILURE_TICKS], group, members, busy_time)
+    busy_time = sum((ended - started for started, ended in intervals), timedelta(0))
+    return Row(group.bars[0], pieces, sorted(failure_ticks)[:_MAX_FAILURE_TICKS], group, members, busy_time)
 
 
 def _limit_line(bars: Sequence[Bar], scale: Scale, until: datetime) -> list[Piece]:
-    """Return a line from the first wait for a limit to the end of the last; none if no bar has waited."""
+    """Return a delay line from a group's first wait for a limit to the end of its last; empty if no bar has waited."""
     limited = [bar for bar in bars if bar.limit_waits]
     if not limited:
         return []
@@ -278,30 +314,36 @@ def _merged_intervals(bars: Sequence[Bar], gap: timedelta, until: datetime) -> l
     return merged
 
 
-def _offset_label(offset: timedelta, shown: timedelta) -> str:
+def _offset_label(offset: timedelta, displayed_range: timedelta) -> str:
     """Format the time since the run was accepted, with the precision that the displayed range needs."""
     seconds = max(0.0, offset.total_seconds())
     if not seconds:
         return "0"
-    if seconds < 1 or shown >= timedelta(seconds=10) or seconds >= 600:
+    if seconds < 1 or displayed_range >= timedelta(seconds=10) or seconds >= 600:
         return duration(offset)
-    digits = 1 if shown >= timedelta(seconds=2) else 2 if shown >= timedelta(milliseconds=200) else 3
+    digits = (
+        1 if displayed_range >= timedelta(seconds=2) else 2 if displayed_range >= timedelta(milliseconds=200) else 3
+    )
     return f"{seconds:.{digits}f} s"
 
 
 def _ticks(
-    scale: Scale, created: datetime, start: datetime, end: datetime, folds: Sequence[tuple[datetime, datetime]]
+    scale: Scale, created_at: datetime, start: datetime, end: datetime, folds: Sequence[tuple[datetime, datetime]]
 ) -> list[Tick]:
     """Return the axis marks, in time since the run was accepted: evenly spaced, or at the edges of the folds."""
-    between = [moment for gap in folds for moment in gap] or [start + (end - start) * part / 4 for part in (1, 2, 3)]
+    inner_moments = [moment for fold in folds for moment in fold] or [
+        start + (end - start) * quarter / 4 for quarter in (1, 2, 3)
+    ]
     ticks: list[Tick] = []
-    for moment in sorted({start, end, *between}):
+    for moment in sorted({start, end, *inner_moments}):
         left, is_last = scale.at(moment), moment == end
+        # Skip a label that is too close to the previous one. The last label is always shown, and replaces its neighbor
+        # unless that is the first.
         if ticks and left - ticks[-1].left < _TICK_WIDTH:
             if not is_last:
                 continue
             if len(ticks) > 1:
                 ticks.pop()
         align = "end" if is_last else "middle" if ticks else "start"
-        ticks.append(Tick(left, _offset_label(moment - created, end - start), align))
+        ticks.append(Tick(left, _offset_label(moment - created_at, end - start), align))
     return ticks
