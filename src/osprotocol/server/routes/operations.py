@@ -95,7 +95,7 @@ async def steer_many(
     if body.cursor is not None and body.limit is None:
         raise e.InvalidOptionError("cursor", "can only be used with a limit")
 
-    async def act() -> Response:
+    async def execute() -> Response:
         ids, next_cursor = (body.run_ids, None) if body.run_ids is not None else await _found(state, body)
         results = await steer_named(state, body, ids)
         # Cancelling a parent on an earlier page has cancelled its children too. Report those as cancelled, not as
@@ -104,7 +104,7 @@ async def steer_many(
             results = [await cancelled_with_parent(state.unscoped.engine, result) for result in results]
         return reply(BulkResults(items=tuple(results), next_cursor=next_cursor))
 
-    return await execute_once(state, call, act, _not_again(call))
+    return await execute_once(state, call, execute, _not_again(call))
 
 
 async def steer_named(
@@ -135,10 +135,10 @@ def _not_again(call: Call[Any]) -> Callable[[str | None], Awaitable[Response]]:
     A bulk action is not executed again to rebuild its response, because its filter may match other runs by then.
     """
 
-    async def refuse(_: str | None) -> Response:
+    async def reject(_: str | None) -> Response:
         raise e.DuplicateRequestError(call.key or "", "was already used, and the response was too large to store")
 
-    return refuse
+    return reject
 
 
 async def _found(state: ScopedState, body: BulkBody) -> tuple[Sequence[str], str | None]:
@@ -199,11 +199,11 @@ async def vote_many(
     if len(vote_by_id) != len(body.requests):
         raise e.InvalidOptionError("requests", "must contain each request only once")
 
-    async def act() -> Response:
+    async def execute() -> Response:
         results = await each(vote_by_id, principal, lambda request_id: decide(state, body, vote_by_id[request_id]))
         return reply(BulkVoteResults(items=tuple(results)))
 
-    return await execute_once(state, call, act, _not_again(call))
+    return await execute_once(state, call, execute, _not_again(call))
 
 
 async def decide(state: ScopedState, body: BulkVoteBody, ballot: BulkVote) -> BulkVoteResult:
@@ -235,12 +235,12 @@ async def prune_runs(
     # A caller who is limited to certain workflows may not prune.
     principal.check_unlimited("prune runs")
 
-    async def act() -> Response:
+    async def execute() -> Response:
         body = call.body
         pruned = await state.client._prune(body.older_than, body.workflow, body.labels, bool(body.started))
         return _reply_removed(pruned)
 
-    return await execute_once(state, call, act, lambda _: act())
+    return await execute_once(state, call, execute, lambda _: execute())
 
 
 @router.get("/workers", responses=responses_of(Page[WorkerInfo], *READ_ERRORS))
@@ -261,10 +261,10 @@ async def evict_worker(
 ) -> Response:
     """Take all runs away from a worker that hangs."""
 
-    async def act() -> Response:
+    async def execute() -> Response:
         return _reply_removed(Removed(runs=await state.client.evict(worker_id)))
 
-    async def again(_: str | None) -> Response:
+    async def rebuild(_: str | None) -> Response:
         return _reply_removed(Removed(runs=0))
 
-    return await execute_once(state, call, act, again)
+    return await execute_once(state, call, execute, rebuild)

@@ -30,16 +30,16 @@ Reason = Annotated[Call[ReasonBody], json_body(ReasonBody, optional=True)]
 async def _change(state: ScopedState, call: Call[ReasonBody], kind: PauseKind, name: str, paused: bool) -> Response:
     """Pause or resume a queue or workflow, at most once per Idempotency-Key, and respond with its `PauseInfo`."""
 
-    async def act() -> Response:
+    async def execute() -> Response:
         return reply(await state.engine.set_paused(kind, name, paused, call.body.reason, state.principal.name))
 
-    async def again(_: str | None) -> Response:
+    async def rebuild(_: str | None) -> Response:
         # The change was made but its response was lost, so return the current state. This read bypasses the caller's
         # engine, which would mask secrets, so they are masked here.
         info = await state.unscoped.engine.readers.read(lambda reader: read_pause(reader, kind, name))
         return reply(redact_model(info, fully=False))
 
-    return await execute_once(state, call, act, again)
+    return await execute_once(state, call, execute, rebuild)
 
 
 @router.post("/queues/{name}/pause", responses=responses_of(PauseInfo, *WRITE_ERRORS))

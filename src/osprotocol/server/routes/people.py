@@ -176,14 +176,14 @@ async def go_away(
     # A leaked token must not be enough, because the deputy would outlast the token's revocation.
     principal.check_session("choose a deputy")
 
-    async def act() -> Response:
+    async def execute() -> Response:
         await state.services.users.set_away(principal.name, call.body.until, call.body.deputy, by=principal.name)
         return reply(await _me(state))
 
-    async def again(_: str | None) -> Response:
+    async def rebuild(_: str | None) -> Response:
         return reply(await _me(state))
 
-    return await execute_once(state, call, act, again)
+    return await execute_once(state, call, execute, rebuild)
 
 
 @router.delete("/me/away", status_code=204, responses=responses_of(None, *READ_ERRORS, e.UserNotFoundError, status=204))
@@ -221,7 +221,7 @@ async def add_user(
     if "/" in body.name:
         raise e.InvalidNameError("user name", body.name[:40], "it contains a slash")
 
-    async def act() -> Response:
+    async def execute() -> Response:
         password_hash = None if body.password is None else await authenticator_of(request).passwords.hash(body.password)
         user = await state.services.users.add(
             body.name,
@@ -234,10 +234,10 @@ async def add_user(
         )
         return reply(user, 201)
 
-    async def again(_: str | None) -> Response:
+    async def rebuild(_: str | None) -> Response:
         return reply(await _user(state, body.name), 201)
 
-    return await execute_once(state, _without_password(call), act, again)
+    return await execute_once(state, _without_password(call), execute, rebuild)
 
 
 @router.patch("/users/{name}", responses=responses_of(UserInfo, *WRITE_ERRORS, e.UserNotFoundError))
@@ -251,7 +251,7 @@ async def change_user(
     """Change the roles, groups, workflows or password of a user, or disable or enable the user, effective at once."""
     body = call.body
 
-    async def act() -> Response:
+    async def execute() -> Response:
         password_hash = None if body.password is None else await authenticator_of(request).passwords.hash(body.password)
         user = await state.services.users.change(
             name,
@@ -267,13 +267,14 @@ async def change_user(
         )
         # Make live streams check their rights immediately.
         authenticator_of(request).notify_rights_changed()
-        # The response also reports the open requests that are stranded without this user.
+        # The response also lists the stranded requests: those that wait for this user, who cannot answer them, while
+        # too few others can.
         return reply(await state.services.open_requests.with_stranded(user))
 
-    async def again(_: str | None) -> Response:
+    async def rebuild(_: str | None) -> Response:
         return reply(await state.services.open_requests.with_stranded(await _user(state, name)))
 
-    return await execute_once(state, _without_password(call), act, again)
+    return await execute_once(state, _without_password(call), execute, rebuild)
 
 
 async def _user(state: ScopedState, name: str) -> UserInfo:
@@ -333,11 +334,11 @@ async def add_token(
     """
     body = call.body
     check_new_token(principal, body)
-    # The secret leaves the first function through this list, so that it is not in the response that `execute_once`
-    # stores. The list stays empty for a repeated request.
+    # `execute` passes the secret out through this list, so that it is not in the response that `execute_once` stores.
+    # The list stays empty for a repeated request.
     secrets: list[str] = []
 
-    async def act() -> Response:
+    async def execute() -> Response:
         token, secret = await state.services.tokens.add(
             body.user or principal.name,
             body.label,
@@ -349,12 +350,12 @@ async def add_token(
         secrets.append(secret)
         return reply(NewToken(**dict(token)), 201)
 
-    async def again(_: str | None) -> Response:
+    async def rebuild(_: str | None) -> Response:
         raise e.DuplicateRequestError(
             call.key or "", "already created a token, but the response was lost; revoke that token"
         )
 
-    response = await execute_once(state, call, act, again)
+    response = await execute_once(state, call, execute, rebuild)
     if secrets:
         new_token = NewToken.model_validate_json(bytes(response.body))
         return reply(new_token.model_copy(update={"secret": secrets[0]}), 201)

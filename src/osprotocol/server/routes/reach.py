@@ -83,20 +83,20 @@ async def test_reach(
 
 
 async def _set(state: ScopedState, owner: str, call: Call[ReachBody]) -> Response:
-    async def act() -> Response:
+    async def execute() -> Response:
         return reply(await state.services.addresses.set(owner, call.body.addresses, by=state.principal.name))
 
-    async def again(_: str | None) -> Response:
+    async def rebuild(_: str | None) -> Response:
         return reply(await state.services.addresses.get(owner))
 
-    return await execute_once(state, call, act, again)
+    return await execute_once(state, call, execute, rebuild)
 
 
 async def _test(request: Request, state: ScopedState, owner: str, call: Call[ReasonBody]) -> Response:
-    async def act() -> Response:
+    async def execute() -> Response:
         return reply_items(await try_reach(request, state, owner))
 
-    return await execute_once(state, call, act, lambda _: act())
+    return await execute_once(state, call, execute, lambda _: execute())
 
 
 async def try_reach(request: Request, state: ScopedState, owner: str) -> list[ReachTest]:

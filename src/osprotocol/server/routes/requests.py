@@ -172,13 +172,13 @@ async def _answered(state: ScopedState, call: Call[Any], request_id: str, action
     """Apply `action` to the request with this id, at most once per Idempotency-Key, and respond with the request."""
     request = await state.engine.find_request(request_id)
 
-    async def answer() -> Response:
+    async def execute() -> Response:
         return reply(await action(request))
 
-    async def again(_: str | None) -> Response:
+    async def rebuild(_: str | None) -> Response:
         return reply(await state.engine.whole(await state.engine.find_request(request.id)))
 
-    return await execute_once(state, call, answer, again)
+    return await execute_once(state, call, execute, rebuild)
 
 
 async def _answered_on_run(
@@ -190,7 +190,7 @@ async def _answered_on_run(
     """
     run_id = (await state.engine.get(run_id)).run_id
 
-    async def answer() -> Response:
+    async def execute() -> Response:
         try:
             request = await _only_open(state, run_id, kinds, value)
         except successors.REJECTIONS as error:
@@ -199,7 +199,7 @@ async def _answered_on_run(
             raise
         return reply(await action(request))
 
-    async def again(_: str | None) -> Response:
+    async def rebuild(_: str | None) -> Response:
         # The lost response does not say which request it was, so take the newest that the caller has answered or
         # delegated.
         handled_by_caller = [
@@ -212,7 +212,7 @@ async def _answered_on_run(
             raise e.RequestNotFoundError(run_id, "", kinds[0])
         return reply(await state.engine.whole(handled_by_caller[-1]))
 
-    return await execute_once(state, call, answer, again)
+    return await execute_once(state, call, execute, rebuild)
 
 
 async def _asked(state: ScopedState, run_id: str, kinds: tuple[str, ...]) -> list[Request]:
@@ -342,14 +342,14 @@ async def reassign_requests(
     """Give the open requests of one person to another. With ``requestId``, a refusal is an error."""
     body = call.body
 
-    async def act() -> Response:
+    async def execute() -> Response:
         return reply_items(
             await state.services.reassignment.reassign(
                 body.from_, body.to, body.request_id, body.reason, by=principal.name
             )
         )
 
-    async def again(_: str | None) -> Response:
+    async def rebuild(_: str | None) -> Response:
         # Approximate the lost response with the open requests that have been reassigned to the recipient.
         request_filter = RequestFilter(person=body.to)
         recipient_requests = every(lambda cursor: state.engine.requests(request_filter, limits.PAGE_SIZE, cursor))
@@ -362,7 +362,7 @@ async def reassign_requests(
             ]
         )
 
-    return await execute_once(state, call, act, again)
+    return await execute_once(state, call, execute, rebuild)
 
 
 # ------------------------------------------------------------------------- gates
@@ -382,17 +382,17 @@ async def put_gate(
     """Put a gate on a run: it stops before its next step until people answer."""
     execution, command = await state.client.get(run_id), _gate_command(call.body)
 
-    async def act() -> Response:
+    async def execute() -> Response:
         return _made((await state.engine.execute(execution.id, command)).reply)
 
-    async def again(_: str | None) -> Response:
+    async def rebuild(_: str | None) -> Response:
         # Find the gate among the run's open and closed requests by the digest of its content, or else take the last
         # request of the page.
         page = await state.engine.requests(RequestFilter(None, run_id=execution.id), limits.PAGE_SIZE, None)
         matching_gates = [request for request in page.items if request.gate and request.digest == command.digest]
         return _made((matching_gates or page.items)[-1])
 
-    return await execute_once(state, call, act, again)
+    return await execute_once(state, call, execute, rebuild)
 
 
 def _made(request: Request) -> Response:

@@ -109,14 +109,14 @@ async def start_run(
     body = translate_start(request, workflow.parameters, body)
     input_json = workflow.parameters.dump_given(body.input)
 
-    async def act() -> Response:
+    async def execute() -> Response:
         already_exists = await _exists(state, body)
         update = await engine.start(workflow, input_json, body.options)
         # A run with an origin is a retry or fork of an earlier run, so it does not count as created by this request.
         return await _told(state, update, 200 if already_exists or update.read().origin is not None else 201)
 
     with _as_calling_run(request):
-        return await execute_once(state, call, act, lambda run_id: _now(state, run_id or "", 201))
+        return await execute_once(state, call, execute, lambda run_id: _now(state, run_id or "", 201))
 
 
 @router.post(
@@ -133,13 +133,13 @@ async def start_many_runs(
     workflow = find_startable(state, body.workflow)
     inputs_json = [workflow.parameters.dump_given(run_input) for run_input in body.inputs]
 
-    async def act() -> Response:
+    async def execute() -> Response:
         return reply(
             RunIds(run_ids=tuple(await state.engine.start_many(workflow, inputs_json, body.options, body.first)))
         )
 
     with _as_calling_run(request):
-        return await execute_once(state, call, act, lambda _: act())
+        return await execute_once(state, call, execute, lambda _: execute())
 
 
 def find_startable(state: ScopedState, name: str) -> Workflow[..., Any]:
@@ -358,7 +358,7 @@ async def _steered(state: ScopedState, call: Call[Any], run_id: str, body: BulkB
     """
     execution = await state.client.get(run_id)
 
-    async def steer() -> Response:
+    async def execute() -> Response:
         if body.action == "cancel":
             await execution.cancel(body.reason, by=state.principal.name, graceful=body.graceful)
         elif body.action == "pause":
@@ -369,11 +369,11 @@ async def _steered(state: ScopedState, call: Call[Any], run_id: str, body: BulkB
             await execution.resume(by=state.principal.name)
         return await _now(state, execution.id)
 
-    async def again(_: str | None) -> Response:
+    async def rebuild(_: str | None) -> Response:
         await check_steered(execution, body)
         return await _now(state, execution.id)
 
-    return await execute_once(state, call, steer, again)
+    return await execute_once(state, call, execute, rebuild)
 
 
 @router.post("/runs/{run_id}/pause", responses=responses_of(RunDetail, *_STEERING))
@@ -420,10 +420,10 @@ async def _taken_over(
     """
     origin_id = (await state.engine.get(run_id)).run_id
 
-    async def act() -> Response:
+    async def execute() -> Response:
         return await _told(state, await state.engine.take_over(origin_id, kind, after_step, again=again), 201)
 
-    return await execute_once(state, call, act, lambda new_run_id: _now(state, new_run_id or origin_id, 201))
+    return await execute_once(state, call, execute, lambda new_run_id: _now(state, new_run_id or origin_id, 201))
 
 
 @router.post(

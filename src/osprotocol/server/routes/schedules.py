@@ -72,10 +72,10 @@ async def set_schedule(
     if existing and not principal.sees(existing[0].workflow):
         principal.check_unlimited(f"replace schedule {name}")
 
-    async def act() -> Response:
+    async def execute() -> Response:
         return reply(await state.engine.set_schedule(new_schedule, principal.name))
 
-    return await execute_once(state, call, act, lambda _: _now(state, name))
+    return await execute_once(state, call, execute, lambda _: _now(state, name))
 
 
 async def _now(state: ScopedState, name: str) -> Response:
@@ -87,10 +87,10 @@ async def _change(state: ScopedState, call: Call[Any], name: str, action: Schedu
     """Pause, resume or delete a schedule, and respond with it."""
     schedule = await find_schedule(state, name)
 
-    async def act() -> Response:
+    async def execute() -> Response:
         return reply(await state.engine.change_schedule(schedule.name, action, state.principal.name))
 
-    return await execute_once(state, call, act, lambda _: _now(state, name))
+    return await execute_once(state, call, execute, lambda _: _now(state, name))
 
 
 @router.post("/schedules/{name}/pause", responses=responses_of(ScheduleInfo, *_CHANGING))
@@ -123,14 +123,14 @@ async def trigger_schedule(name: str, state: RequestState, principal: Starter, c
     """
     schedule = await find_schedule(state, name)
 
-    async def created(run_id: str | None) -> Response:
+    async def reply_created(run_id: str | None) -> Response:
         update = await state.engine.get(run_id or "")
         return reply(await detail_of(state.engine, update), 201, f"/runs/{update.run_id}")
 
-    async def act() -> Response:
-        return await created(await state.engine.trigger(schedule.name, principal.name))
+    async def execute() -> Response:
+        return await reply_created(await state.engine.trigger(schedule.name, principal.name))
 
-    return await execute_once(state, call, act, created)
+    return await execute_once(state, call, execute, reply_created)
 
 
 @router.post("/schedules/{name}/backfill", responses=responses_of(RunIds, *_CHANGING))
@@ -140,8 +140,8 @@ async def backfill_schedule(
     """Start the runs of a schedule that were due in a period and did not start."""
     schedule, body = await find_schedule(state, name), call.body
 
-    async def act() -> Response:
+    async def execute() -> Response:
         ids = await state.engine.backfill(schedule.name, body.start, body.end, principal.name)
         return reply(RunIds(run_ids=tuple(ids)))
 
-    return await execute_once(state, call, act, lambda _: act())
+    return await execute_once(state, call, execute, lambda _: execute())

@@ -53,8 +53,8 @@ async def _new(state: ScopedState, name: str) -> Response:
 def _with_secret(response: Response, secrets: list[str | None]) -> Response:
     """Add the signing secret to a response from `_new`.
 
-    The route's first function appends the secret to `secrets`. So the list is empty for a repeated request, which gets
-    no secret. It holds None if an existing webhook was changed and keeps its secret.
+    The route's `execute` appends the secret to `secrets`. So the list is empty for a repeated request, which gets no
+    secret. It holds None if an existing webhook was changed and keeps its secret.
     """
     if not secrets:
         return response
@@ -78,21 +78,21 @@ async def set_webhook(
     """
     body, secrets = call.body, list[str | None]()
 
-    async def act() -> Response:
+    async def execute() -> Response:
         secrets.append(await state.services.webhooks.set(body.name, body.url, body.events, by=principal.name))
         return await _new(state, body.name)
 
-    return _with_secret(await execute_once(state, call, act, lambda _: _new(state, body.name)), secrets)
+    return _with_secret(await execute_once(state, call, execute, lambda _: _new(state, body.name)), secrets)
 
 
 @router.post("/webhooks/{name}/test", responses=responses_of(WebhookTest, *_CHANGING))
 async def test_webhook(name: str, state: RequestState, principal: WebhookAdmin, call: Reason) -> Response:
     """Send a test message now, and return whether the webhook accepted it."""
 
-    async def act() -> Response:
+    async def execute() -> Response:
         return reply(await try_webhook(state, name))
 
-    return await execute_once(state, call, act, lambda _: act())
+    return await execute_once(state, call, execute, lambda _: execute())
 
 
 async def try_webhook(state: ScopedState, name: str) -> WebhookTest:
@@ -112,11 +112,11 @@ async def rotate_webhook(name: str, state: RequestState, principal: WebhookAdmin
     """Sign with a new secret, which only this response contains. The old secret also signs for 24 hours."""
     secrets = list[str | None]()
 
-    async def act() -> Response:
+    async def execute() -> Response:
         secrets.append(await state.services.webhooks.rotate_secret(name, by=principal.name))
         return await _new(state, name)
 
-    return _with_secret(await execute_once(state, call, act, lambda _: _new(state, name)), secrets)
+    return _with_secret(await execute_once(state, call, execute, lambda _: _new(state, name)), secrets)
 
 
 @router.post("/webhooks/{name}/replay", responses=responses_of(WebhookInfo, *_CHANGING))
@@ -125,22 +125,22 @@ async def replay_webhook(
 ) -> Response:
     """Send all messages since a time again, including those that were given up."""
 
-    async def act() -> Response:
+    async def execute() -> Response:
         await state.services.webhooks.replay(name, call.body.since, by=principal.name)
         return await _now(state, name)
 
-    return await execute_once(state, call, act, lambda _: _now(state, name))
+    return await execute_once(state, call, execute, lambda _: _now(state, name))
 
 
 @router.post("/webhooks/{name}/off", responses=responses_of(WebhookInfo, *_CHANGING))
 async def switch_webhook_off(name: str, state: RequestState, principal: WebhookAdmin, call: Reason) -> Response:
     """Switch a webhook off. Events are kept until it is on again."""
 
-    async def act() -> Response:
+    async def execute() -> Response:
         await state.services.webhooks.switch_off(name, by=principal.name)
         return await _now(state, name)
 
-    return await execute_once(state, call, act, lambda _: _now(state, name))
+    return await execute_once(state, call, execute, lambda _: _now(state, name))
 
 
 @router.post("/webhooks/{name}/on", responses=responses_of(WebhookInfo, *_CHANGING))
@@ -152,11 +152,11 @@ async def switch_webhook_on(
 ) -> Response:
     """Switch a webhook on, and send all undelivered messages."""
 
-    async def act() -> Response:
+    async def execute() -> Response:
         await state.services.webhooks.switch_on(name, skip=call.body.skip, by=principal.name)
         return await _now(state, name)
 
-    return await execute_once(state, call, act, lambda _: _now(state, name))
+    return await execute_once(state, call, execute, lambda _: _now(state, name))
 
 
 @router.delete(
