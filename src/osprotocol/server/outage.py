@@ -1,4 +1,9 @@
-"""Answers pages and ``/metrics`` while the database is away. The API keeps waiting, so that it outlasts a failover."""
+"""Answers requests for pages and ``/metrics`` promptly while the database is unreachable.
+
+The engine waits for a database that is down, so these requests would hang. `DatabaseWatch` probes the database once
+such a request is slow, and sends `outage_response` if the probes fail. API requests keep waiting, so that they outlast
+a failover. `error_handlers.py` and `http/middleware.py` also send the responses defined here.
+"""
 
 from __future__ import annotations
 
@@ -16,9 +21,9 @@ from osprotocol.server.console.rendering import plain_error_page
 from osprotocol.server.metrics import CONTENT_TYPE, DATABASE_UP
 
 _SLOW_S = 1.0
-"""A request that takes this long makes the server check its database."""
+"""How long a request may take before the database is probed, and the delay between probes."""
 _TURN_S, _TURNS = 0.1, 20
-"""How long the database has to answer. It is counted in turns, so that a busy event loop is not taken for an outage."""
+"""The database has this many short sleeps to answer. With one deadline, a busy event loop would look like an outage."""
 _MACHINE_PATHS = ("/api/", "/mcp", "/a2a", "/.well-known/", "/webhooks/", "/healthz", "/readyz", "/metrics", "/static/")
 _MAY_APPLY = "Your change may still take effect, so check before you repeat it."
 
@@ -29,10 +34,14 @@ def is_page(request: Request) -> bool:
 
 
 def outage_response(request: Request) -> Response:
-    """Say that the database is away, and nothing else: without it, nobody can be authenticated."""
+    """Return the page or the single metric that reports a database outage.
+
+    It reveals nothing else, because nobody can be authenticated without the database. Call it only for a page or for
+    ``/metrics``.
+    """
     if not is_page(request):
-        name, meaning = DATABASE_UP
-        return Response(f"# HELP {name} {meaning}\n# TYPE {name} gauge\n{name} 0.0\n", media_type=CONTENT_TYPE)
+        name, help_text = DATABASE_UP
+        return Response(f"# HELP {name} {help_text}\n# TYPE {name} gauge\n{name} 0.0\n", media_type=CONTENT_TYPE)
     is_read = request.method == "GET"
     text = (
         "The server is running, but cannot reach its database; its log has the reason. Runs continue when it is back."
@@ -43,64 +52,72 @@ def outage_response(request: Request) -> Response:
     return page
 
 
-def unfinished_page(scope: Scope, why: str) -> Response | None:
-    """Return the page for a request that the server gave up; None if it is not for a page."""
+def unfinished_page(scope: Scope, reason: str) -> Response | None:
+    """Return the error page for a request that timed out or was cut off by a shutdown; None if it is not for a page."""
     request = Request(scope)
     advice = "Try again." if request.method == "GET" else _MAY_APPLY
-    return plain_error_page(request, "That did not finish", f"{why} {advice}") if is_page(request) else None
+    return plain_error_page(request, "That did not finish", f"{reason} {advice}") if is_page(request) else None
 
 
 class DatabaseWatch:
-    """ASGI middleware that gives up a slow page or scrape if the database answers neither a reader nor the writer."""
+    """ASGI middleware that cancels a slow request for a page or for metrics if the database does not answer."""
 
     def __init__(self, app: ASGIApp, engine: EmbeddedEngine) -> None:
         self._app, self._engine = app, engine
         self._probes: list[asyncio.Task[bool]] = []
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Pass a request on, or answer it."""
+        """Forward a request, and send `outage_response` instead if an outage is detected before its response starts."""
         is_watched = scope["type"] == "http" and (scope["path"] == "/metrics" or is_page(Request(scope)))
         if self._engine.store.is_local or not is_watched:
             await self._app(scope, receive, send)
             return
-        limit = asyncio.timeout(None)
-        watch = start_task(self._expire_in_outage(limit))
+        # The timeout has no deadline. The watcher cancels the request by giving it a deadline in the past.
+        timeout = asyncio.timeout(None)
+        watcher = start_task(self._expire_in_outage(timeout))
 
-        async def sending(message: Message) -> None:
-            watch.cancel()
-            if not limit.expired():
-                limit.reschedule(None)
+        async def send_and_stop_watching(message: Message) -> None:
+            watcher.cancel()
+            # The response has started, so withdraw a deadline that the watcher may have just set.
+            if not timeout.expired():
+                timeout.reschedule(None)
             await send(message)
 
         try:
-            async with limit:
-                await self._app(scope, receive, sending)
+            async with timeout:
+                await self._app(scope, receive, send_and_stop_watching)
         except TimeoutError:
-            if not limit.expired():
+            if not timeout.expired():
                 raise
             await outage_response(Request(scope))(scope, receive, send)
         finally:
-            watch.cancel()
+            watcher.cancel()
 
-    async def _expire_in_outage(self, limit: asyncio.Timeout) -> None:
+    async def _expire_in_outage(self, timeout: asyncio.Timeout) -> None:
+        """Probe the database periodically, and make `timeout` expire once it does not answer."""
         await asyncio.sleep(_SLOW_S)
         while await self._is_reachable():  # noqa: ASYNC110 - nothing announces an outage
             await asyncio.sleep(_SLOW_S)
         self._engine.writer.errors.report("cannot serve pages and metrics", StoreError("the database", "no answer"))
-        limit.reschedule(0)
+        timeout.reschedule(0)
 
     async def _is_reachable(self) -> bool:
-        """Either probe may be behind long work. Requests share them, so that none pile up during an outage."""
-        if not self._probes or any(one.done() for one in self._probes):
+        """Return whether the database answers a reader or the writer in time.
+
+        One answer is enough, because either probe may be queued behind long work. Requests share the probes in flight,
+        so that none pile up during an outage.
+        """
+        if not self._probes or any(probe.done() for probe in self._probes):
             self._probes = [start_task(self._probe(by_writer)) for by_writer in (False, True)]
         probes = self._probes
         for _ in range(_TURNS):
             await asyncio.sleep(_TURN_S)
-            if any(one.done() and one.result() for one in probes):
+            if any(probe.done() and probe.result() for probe in probes):
                 return True
         return False
 
     async def _probe(self, by_writer: bool) -> bool:
+        """Return whether an arbitrary small query succeeds, through the writer or through a reader."""
         with suppress(OSProtocolError):
             if by_writer:
                 await self._engine.writer.execute(lambda transaction: transaction.rows("pauses"))

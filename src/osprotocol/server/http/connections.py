@@ -1,7 +1,11 @@
-"""Limits on connections before authentication: how many, for how long, and what is logged about them.
+"""Limits the number of connections and how long each may stall, before any request is authenticated.
 
-A connection is *waiting* while its client has not sent a complete request, or is not reading the response. Such
-connections cost an attacker nothing, so they are evicted first when the server is at capacity.
+A connection is *waiting* while its client has not sent a complete request, or is not reading the response. Otherwise
+the server is *serving* it. Waiting connections cost an attacker nothing, so they time out, and they are evicted when
+the server is at capacity.
+
+`serve.py` creates one `Connections`, and has uvicorn create a `Connection` through it for each socket. Each
+`Connection` reports its state to the `ConnectionTable`, which decides what to evict.
 """
 
 from __future__ import annotations
@@ -15,7 +19,9 @@ import h11
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
 from osprotocol._foundation.clock import monotonic_s
-from osprotocol._foundation.platform import DESCRIPTORS as DESCRIPTORS  # released here, like the next
+
+# Released code imports this name and the next from here.
+from osprotocol._foundation.platform import DESCRIPTORS as DESCRIPTORS
 from osprotocol._foundation.platform import raise_descriptor_limit as raise_descriptor_limit
 from osprotocol._foundation.platform import system
 from osprotocol.server.auth.rate_limit import address_of
@@ -25,7 +31,7 @@ if TYPE_CHECKING:
     import asyncio
 
 CONNECTIONS = 1_000
-"""The maximum number of open connections. It is lower with few file descriptors, and higher with many live streams."""
+"""The default limit on open connections. `max_connections` adjusts it for file descriptors and live streams."""
 CLIENT_TIMEOUT_S = 40.0
 """How long a connection may wait for its client. The middleware's timeout and the idle timeout are shorter."""
 LOG_INTERVAL_S = 60.0
@@ -41,7 +47,7 @@ _log = logging.getLogger("osprotocol.server")
 
 
 class ConnectionTable(Generic[C]):
-    """Tracks the open connections, which of them wait for their client, and which one to evict. Pure.
+    """Tracks the open connections, which of them wait for their client, and which to evict. It does no I/O.
 
     Args:
         capacity: the maximum number of open connections.
@@ -52,16 +58,17 @@ class ConnectionTable(Generic[C]):
         self.capacity = capacity
         self._timeout_s = timeout_s
         self._address_by_connection: dict[C, str] = {}
-        self._waiting_by_address: dict[str, dict[C, float]] = {}  # per address, the longest wait first
+        self._waiting_by_address: dict[str, dict[C, float]] = {}
+        """The waiting connections of each client address, with the time when each began to wait, oldest first."""
 
     def __len__(self) -> int:
         return len(self._address_by_connection)
 
     def admit(self, connection: C, address: str, now: float) -> C | None:
-        """Add a new connection, which waits for its request. Return the connection to evict, if any.
+        """Add a new connection as waiting, and return the connection that the caller must abort; None if there is room.
 
-        That is the longest-waiting connection of the address with the most waiting ones. If none is waiting, it is the
-        new connection.
+        At capacity, the longest-waiting connection of the address with the most waiting connections is evicted. If no
+        connection is waiting, the new connection is not added, and is itself returned.
         """
         evicted: C | None = None
         if len(self) >= self.capacity:
@@ -75,14 +82,15 @@ class ConnectionTable(Generic[C]):
         return evicted
 
     def mark_waiting(self, connection: C, now: float) -> None:
-        """Start or restart the time that a connection waits for its client."""
+        """Start or restart a connection's wait for its client. A connection that was removed is ignored."""
         address = self._address_by_connection.get(connection)
         if address is not None:
+            # Remove any earlier entry first, so that the dict stays in the order of time.
             self.mark_serving(connection)
             self._waiting_by_address.setdefault(address, {})[connection] = now
 
     def mark_serving(self, connection: C) -> None:
-        """Stop the wait of a connection: the server has to act next."""
+        """End a connection's wait, because the server has to act next."""
         address = self._address_by_connection.get(connection, "")
         waiting = self._waiting_by_address.get(address, {})
         waiting.pop(connection, None)
@@ -108,7 +116,8 @@ class ConnectionTable(Generic[C]):
 class ConnectionLog(logging.Filter):
     """Counts events that unauthenticated clients can repeat at will, and logs them in at most one line per minute.
 
-    As a logging filter, it also absorbs such messages from other loggers.
+    `serve.py` also installs it as a filter on the loggers of asyncio and uvicorn, to absorb their messages of this
+    kind.
     """
 
     def __init__(self, now: Callable[[], float] = monotonic_s) -> None:
@@ -140,7 +149,7 @@ class ConnectionLog(logging.Filter):
 
 
 class Connections:
-    """All connections of a running server.
+    """All connections of a running server. It aborts those that its `ConnectionTable` evicts or times out.
 
     Args:
         capacity: the maximum number of open connections.
@@ -164,6 +173,7 @@ class Connections:
 
     def admit(self, new: Connection) -> None:
         """Admit a connection, evicting another if needed. Abort it if the server is full and none is waiting."""
+        # False means to ignore X-Forwarded-For and use the peer's address, since no header has arrived yet.
         evicted = self.table.admit(new, address_of({"client": new.client}, False), self.now())
         if evicted is not None:
             self._abort(evicted)
@@ -177,15 +187,18 @@ class Connections:
 
 
 class Connection(H11Protocol):
-    """One connection. It reports to the `ConnectionTable` whether it waits for the client or for the server.
+    """uvicorn's protocol for one connection, extended to report to the `ConnectionTable` whether it is waiting.
 
-    The parser is always h11, which a test checks; uvicorn alone would use whichever parser is installed.
+    The base class calls these overrides, or asyncio does. Its `conn` is the h11 parser, whose ``their_state`` says how
+    much of the request has arrived. The parser is always h11, which a test checks; uvicorn alone would use whichever
+    parser is installed.
     """
 
     def __init__(self, connections: Connections, **options: Any) -> None:
         super().__init__(**options)
         self._connections = connections
         self._is_idle = False
+        """Whether the connection is kept alive after a response, and no byte of the next request has arrived."""
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         """Admit the connection if there is capacity or another one can be evicted."""
@@ -228,14 +241,20 @@ class Connection(H11Protocol):
             self._connections.table.mark_serving(self)
 
     def _unsupported_upgrade_warning(self) -> None:
+        """Count a request to upgrade the protocol, for which uvicorn would log a warning each time."""
         self._connections.log.count("asked for another protocol than HTTP/1.1")
 
     def _has_whole_request(self) -> bool:
+        # In h11, IDLE means that the headers are incomplete, and SEND_BODY that the body is.
         return self.conn.their_state not in (h11.IDLE, h11.SEND_BODY, h11.ERROR) and not self.transport.is_closing()
 
 
 def max_connections(extra_streams: int = 0) -> int:
-    """Return how many connections the process can hold while leaving descriptors for its files."""
+    """Return how many connections the process may hold, using at most half of its file descriptors.
+
+    `extra_streams` is the number of live streams allowed beyond the default. They get connections of their own, so that
+    they take no room from other requests.
+    """
     descriptors = system.descriptor_limit()
-    wanted = CONNECTIONS + max(extra_streams, 0)  # live streams beyond the default take no room from requests
+    wanted = CONNECTIONS + max(extra_streams, 0)
     return wanted if descriptors is None else min(wanted, descriptors // 2)

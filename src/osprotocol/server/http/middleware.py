@@ -1,8 +1,11 @@
-"""The ASGI middleware that every request and every response passes.
+"""The ASGI middleware that validates and bounds every request before a route sees it.
 
 It rejects what the server's own pages and clients never send: foreign Host and Origin headers, malformed paths, and
-bodies that are too large, compressed or of the wrong type. It adds the security headers and writes the access log,
-without query strings.
+bodies that are too large, compressed or of the wrong type. It also applies a timeout, adds the security headers, and
+writes the access log, without query strings.
+
+The whole body is read before the application is called. Anyone may send up to `BODY_BYTES`. A larger body needs an API
+token that may pass values to runs, or the URL of an incoming webhook; see `_max_body_bytes`.
 """
 
 from __future__ import annotations
@@ -38,16 +41,18 @@ from osprotocol.server.settings import ServerSettings
 JSON_PATHS = ("/api/", "/mcp", "/a2a")
 """The paths that take JSON bodies. Pages take forms."""
 BODY_BYTES = limits.PAYLOAD_BYTES + 65_536
-"""The maximum body size: a payload and its envelope."""
+"""The default limit on a body: the largest payload, plus room for the JSON around it."""
 LARGE_BODY_BYTES = limits.VALUE_BYTES + 65_536
-"""The maximum body size for a token that may pass values to runs. One such request is handled at a time."""
+"""The limit on a body for an API token that may pass values to runs. One such request is handled at a time."""
 WEBHOOK_BODY_BYTES = 50 * 1_048_576
-"""The maximum body size at a receiver or a callback URL. GitHub sends up to 25 MB, which grow as a form."""
+"""The limit on the body of an incoming webhook. GitHub sends up to 25 MB, which grow when encoded as a form."""
 _LARGE_BODY_PERMISSIONS = (Permission.START, Permission.RESPOND, Permission.STEER)
 SMALL_BYTES = 65_536
+"""A body up to this size is accepted even when `ARRIVING_BYTES` is exceeded."""
 ARRIVING_BYTES = 64 * 1_048_576
-"""The limit on all bodies arriving in memory, whose senders are not yet authenticated. Small bodies are exempt."""
+"""The limit on the total size of the partly received bodies in memory whose senders are not yet authenticated."""
 REQUEST_S = 30.0
+"""The time in which a request must be read and answered. The responses of streams and files are exempt."""
 MAX_HEADERS = 100
 MAX_HEADER_BYTES = 32_768
 
@@ -59,21 +64,32 @@ CONTENT_SECURITY_POLICY = (
 _LOOPBACK_NAMES = ("127.0.0.1", "localhost", "[::1]")
 _DEFAULT_PORTS = {"http": 80, "https": 443}
 _HOST = re.compile(r"(\[[0-9a-f:.]{2,45}\]|[a-z0-9_](?:[a-z0-9_.-]{0,252}))(?::([0-9]{1,5}))?\Z")
+"""Matches a Host header. Group 1 is the name or the bracketed IPv6 address, and group 2 the optional port."""
 _MALFORMED_PATH = re.compile(rb"//|\\|%2f|%5c|%00|%2e|/\.\.?(?:/|\Z)|[\x00-\x20\x7f-\xff]", re.IGNORECASE)
+"""Matches what no valid path contains.
+
+That is a double slash, a backslash, an encoded slash, backslash, NUL or dot, a segment ``.`` or ``..``, a space, and
+any control or non-ASCII byte.
+"""
 _STREAM = "text/event-stream"
 _HOLDS_LARGE_LOCK = "osprotocol.large"
 """The scope key that marks the request that holds the lock for large bodies."""
 ON_DISCONNECT = "osprotocol.give-up"
-"""The scope key, on read-only requests, of the callback that the connection calls when the client disconnects."""
+"""The scope key of the callback that `connections.py` calls when the client disconnects. Only read-only requests have
+it."""
 
 _access_log = logging.getLogger("osprotocol.access")
 
 
 PageFor = Callable[[Scope, str], Response | None]
+"""Takes a request's scope and the reason why it was cancelled, and returns an error page; None for an API path."""
 
 
 def install(app: FastAPI, settings: ServerSettings, page_for: PageFor = lambda *_: None) -> None:
-    """Wrap an application, including its error handling, in the middleware. Call it last."""
+    """Wrap an application, including its error handling, in `SecurityMiddleware`.
+
+    This builds Starlette's middleware stack, so call it after every `add_middleware`.
+    """
     app.middleware_stack = SecurityMiddleware(app.build_middleware_stack(), settings, page_for=page_for)
 
 
@@ -84,7 +100,7 @@ class SecurityMiddleware:
         app: the wrapped application.
         settings: the server's settings, which list its host names.
         request_s: the timeout of a request. Streams and files are exempt.
-        page_for: returns the page that tells a browser why its request was given up.
+        page_for: builds the page for a browser whose request timed out or was cut off by a shutdown.
     """
 
     def __init__(
@@ -95,8 +111,10 @@ class SecurityMiddleware:
         self._settings = settings
         self._request_s = request_s
         self._public = urlsplit(settings.public_url or "")
+        """The parts of the server's public URL; all empty if it has none."""
         self._security_headers = _security_headers(secure=self._public.scheme == "https")
         self._arriving_bytes = 0
+        """The bytes that currently count toward `ARRIVING_BYTES`, across all requests."""
         self._large_body_lock = asyncio.Lock()
         self._spool = Spool()
 
@@ -107,14 +125,16 @@ class SecurityMiddleware:
         elif scope["type"] == "lifespan":
             await self._app(scope, receive, send)
         else:
+            # The server has no WebSocket routes. The code 1008 means "policy violation".
             await send({"type": "websocket.close", "code": 1008})
 
     async def _handle_http(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Check the headers, read and check the body, and then call the application or send the rejection."""
         started_at = monotonic_s()
         timeout = asyncio.timeout(self._request_s)
-        outgoing = _SecuredSend(send, self._security_headers, scope, timeout)
+        secured_send = _SecuredSend(send, self._security_headers, scope, timeout)
         if scope["method"] in csrf.SAFE_METHODS:
-            scope[ON_DISCONNECT] = outgoing.abandon
+            scope[ON_DISCONNECT] = secured_send.abandon
         try:
             async with timeout, AsyncExitStack() as cleanup:
                 rejection = self._rejection_of(scope)
@@ -123,76 +143,92 @@ class SecurityMiddleware:
                     rejection = body if isinstance(body, Response) else _body_rejection_of(scope, body)
                     if rejection is None and isinstance(body, bytes):
                         with joining_trace(scope):
-                            await self._app(_as_get(scope), _BufferedReceive(body, receive), outgoing)
+                            await self._app(_as_get(scope), _BufferedReceive(body, receive), secured_send)
                 if rejection is not None:
-                    await rejection(scope, receive, outgoing)
+                    await rejection(scope, receive, secured_send)
         except TimeoutError:
+            # A TimeoutError that the application raised itself is not ours to answer.
             if not timeout.expired():
                 raise
-            if outgoing.status is None and not outgoing.is_abandoned:
+            # Respond only if no response has started and the client is still there.
+            if secured_send.status is None and not secured_send.is_abandoned:
                 # Close the connection, because a body that timed out may still be arriving.
                 headers = {"Retry-After": "5", "Connection": "close"}
-                why = f"request took longer than {self._request_s:g} s"
-                response = self._page_for(scope, f"The {why}.") or http_problem(503, f"the {why}")
+                reason = f"request took longer than {self._request_s:g} s"
+                response = self._page_for(scope, f"The {reason}.") or http_problem(503, f"the {reason}")
                 response.headers.update(headers)
-                await response(scope, receive, outgoing)
+                await response(scope, receive, secured_send)
         except asyncio.CancelledError:  # the server is stopping, and its grace period is over
-            if outgoing.status is None:
+            if secured_send.status is None:
                 response = self._page_for(scope, "The server is stopping.") or error_response(EngineClosedError())
-                await response(scope, receive, outgoing)
+                await response(scope, receive, secured_send)
         finally:
             scope.pop(ON_DISCONNECT, None)
             if scope.get(_HOLDS_LARGE_LOCK):
                 self._large_body_lock.release()
-            _write_access_log(scope, outgoing.status, started_at)
+            _write_access_log(scope, secured_send.status, started_at)
 
     # ------------------------------------------------------------------ reading
 
     async def _read_body(self, scope: Scope, receive: Receive, cleanup: AsyncExitStack) -> bytes | Response:
-        """Read the whole body within its size limit, or return the response that rejects it."""
-        declared = Headers(scope=scope).get("content-length", "0")
-        if not declared.isdecimal() or not declared.isascii():
+        """Read the whole body within its size limit, or return the response that rejects it.
+
+        A body is held in one of three ways, so that memory stays bounded:
+
+        - A normal body is in memory, and counts toward `ARRIVING_BYTES` while it arrives.
+        - A large body for the API is in memory, and its request holds `_large_body_lock` until it ends.
+        - A large webhook goes to a temporary file, which `cleanup` releases when the request ends.
+        """
+        content_length = Headers(scope=scope).get("content-length", "0")
+        if not content_length.isdecimal() or not content_length.isascii():
             return http_problem(400, "Content-Length is not a number")
-        max_bytes = BODY_BYTES if int(declared[:20]) <= BODY_BYTES else await self._max_body_bytes(scope)
-        if int(declared[:20]) > max_bytes:
+        # Look up a higher limit only if it is needed. Twenty digits are enough, and `int` rejects very long numbers.
+        max_bytes = BODY_BYTES if int(content_length[:20]) <= BODY_BYTES else await self._max_body_bytes(scope)
+        if int(content_length[:20]) > max_bytes:
             return error_response(
-                LimitExceededError("body of the request", int(declared[:20]), "BODY_BYTES", max_bytes)
+                LimitExceededError("body of the request", int(content_length[:20]), "BODY_BYTES", max_bytes)
             )
-        parts: list[bytes] = []
-        size = counted = 0
+        chunks: list[bytes] = []
+        size = counted_bytes = 0
         spooled: SpooledBody | None = None
         try:
             while True:
                 message = await receive()
                 if message["type"] != "http.request":
                     return http_problem(400, "the connection closed before the end of the request")
-                part = message.get("body", b"")
-                size += len(part)
+                chunk = message.get("body", b"")
+                size += len(chunk)
+                # A chunked body declares no length, so it may turn out to need a higher limit only here.
                 if size > max_bytes and max_bytes == BODY_BYTES:
                     max_bytes = await self._max_body_bytes(scope)
                 if size > max_bytes:
                     return error_response(LimitExceededError("body of the request", size, "BODY_BYTES", max_bytes))
-                if spooled is None and max_bytes == WEBHOOK_BODY_BYTES:  # its signature covers the whole body
+                # A webhook's signature covers the whole body, so its sender is unknown until the end. Move it to a
+                # file.
+                if spooled is None and max_bytes == WEBHOOK_BODY_BYTES:
                     spooled = SpooledBody(self._spool, cleanup)
-                    spooled.append(b"".join(parts))
-                    self._arriving_bytes -= counted
-                    parts, counted = [], 0
+                    spooled.append(b"".join(chunks))
+                    self._arriving_bytes -= counted_bytes
+                    chunks, counted_bytes = [], 0
                 is_counted = spooled is None and not scope.get(_HOLDS_LARGE_LOCK)
                 if is_counted:
-                    counted += len(part)
-                    self._arriving_bytes += len(part)
+                    counted_bytes += len(chunk)
+                    self._arriving_bytes += len(chunk)
                 if size > SMALL_BYTES and is_counted and self._arriving_bytes > ARRIVING_BYTES:
                     return http_problem(503, "too many large requests at the same time", {"Retry-After": "1"})
-                (parts if spooled is None else spooled).append(part)
+                (chunks if spooled is None else spooled).append(chunk)
                 if not message.get("more_body", False):
-                    return b"".join(parts) if spooled is None else await spooled.read()
+                    return b"".join(chunks) if spooled is None else await spooled.read()
         except SpoolFullError as error:
             return http_problem(503, str(error), {"Retry-After": "1"})
         finally:
-            self._arriving_bytes -= counted
+            self._arriving_bytes -= counted_bytes
 
     async def _max_body_bytes(self, scope: Scope) -> int:
-        """Return the maximum body size of a request, which depends on its token. The API's large ones lock."""
+        """Return the size limit for a request whose body exceeds `BODY_BYTES`, which depends on its path and token.
+
+        Before returning `LARGE_BODY_BYTES`, this waits for `_large_body_lock`, which `_handle_http` releases.
+        """
         request = Request(scope)
         if scope["path"].startswith("/webhooks/"):
             services, token = request.app.state.shared.services, request.query_params.get("token", "")
@@ -212,11 +248,12 @@ class SecurityMiddleware:
     # --------------------------------------------------------------- validation
 
     def _rejection_of(self, scope: Scope) -> Response | None:
+        """Return the response that rejects a request for its headers, path or query; None if they are acceptable."""
         headers = Headers(scope=scope)
         try:
             if (
                 len(scope["headers"]) > MAX_HEADERS
-                or sum(len(n) + len(v) for n, v in scope["headers"]) > MAX_HEADER_BYTES
+                or sum(len(name) + len(value) for name, value in scope["headers"]) > MAX_HEADER_BYTES
             ):
                 return http_problem(
                     431, f"too many headers: at most {MAX_HEADERS} headers and {MAX_HEADER_BYTES} bytes are allowed"
@@ -241,10 +278,12 @@ class SecurityMiddleware:
         return None
 
     def _check_host(self, scope: Scope, hosts: list[str]) -> str:
-        """Return the Host header if it names this server. This prevents DNS rebinding.
+        """Return the Host header in lowercase, if there is exactly one and it names this server.
+
+        This prevents DNS rebinding, in which another site points its own name at this server's address.
 
         Raises:
-            NotPermittedError: it names another host.
+            NotPermittedError: the header is missing, repeated or malformed, or names another host.
         """
         match = _HOST.match(hosts[0].lower()) if len(hosts) == 1 else None
         if match is not None:
@@ -258,14 +297,20 @@ class SecurityMiddleware:
         )
 
     def _is_own_host(self, scope: Scope, name: str, port: int | None) -> bool:
+        """Return whether the name and port of a Host header belong to this server.
+
+        They must match the public URL or an ``--allow-host`` entry. Otherwise the port must be the listening port, and
+        the name must be a loopback name, the configured host, or the IP address that the client connected to.
+        """
         public = self._public
         if public.hostname is not None and name.strip("[]") == public.hostname:
-            default = _DEFAULT_PORTS.get(public.scheme)
-            if (port or default) == (public.port or default):
+            default_port = _DEFAULT_PORTS.get(public.scheme)
+            if (port or default_port) == (public.port or default_port):
                 return True
         for allowed in self._settings.allow_hosts:
             if allowed.lower() in (name, name if port is None else f"{name}:{port}"):
                 return True
+        # ASGI provides the local address and port of the connection here. If the port is unknown, any port passes.
         server = scope.get("server") or (None, None)
         if (port or 80) != (server[1] or port or 80):
             return False
@@ -283,8 +328,9 @@ class SecurityMiddleware:
         origins = {f"{scheme}://{host}" for scheme in (("https",) if is_secure else ("http", "https"))}
         if public.netloc:
             origins.add(f"{public.scheme}://{public.netloc.lower()}")
+        # Browsers omit the default port from an Origin header, so accept that spelling too.
         for scheme, port in _DEFAULT_PORTS.items():
-            origins |= {one.removesuffix(f":{port}") for one in origins if one.startswith(f"{scheme}:")}
+            origins |= {origin.removesuffix(f":{port}") for origin in origins if origin.startswith(f"{scheme}:")}
         return origins
 
 
@@ -297,7 +343,10 @@ def _is_ip_address(name: str) -> bool:
 
 
 def _body_rejection_of(scope: Scope, body: bytes) -> Response | None:
-    """Require JSON from programs and forms from pages. Another site could send other types without a preflight."""
+    """Return a 415 response unless the body is JSON for an API path, or a form for a page; None if it is acceptable.
+
+    Another site can make a browser send other types, such as ``text/plain``, without a CORS preflight request.
+    """
     if not body or scope["path"].startswith("/webhooks/"):  # a signature authenticates the sender there
         return None
     content_type = Headers(scope=scope).get("content-type", "")
@@ -309,10 +358,16 @@ def _body_rejection_of(scope: Scope, body: bytes) -> Response | None:
 
 
 def _as_get(scope: Scope) -> Scope:
-    """Treat HEAD as GET, but never as a request for a stream, whose response would not end."""
+    """Return the scope of a HEAD request as that of a GET, and any other scope unchanged.
+
+    An Accept header for an event stream is dropped, because that response would never end. `_SecuredSend` drops the
+    body.
+    """
     if scope["method"] != "HEAD":
         return scope
-    headers = [one for one in scope["headers"] if one[0] != b"accept" or _STREAM.encode() not in one[1].lower()]
+    headers = [
+        header for header in scope["headers"] if header[0] != b"accept" or _STREAM.encode() not in header[1].lower()
+    ]
     return {**scope, "method": "GET", "headers": headers}
 
 
@@ -331,7 +386,12 @@ class _BufferedReceive:
 
 
 class _SecuredSend:
-    """An ASGI `send` that adds the security headers and lifts the timeout for streams and files."""
+    """An ASGI `send` that adds the security headers, lifts the timeout for streams and files, and drops HEAD bodies.
+
+    Attributes:
+        status: the response's status; None until the response has started.
+        is_abandoned: whether the request was cancelled because its client disconnected.
+    """
 
     def __init__(
         self, send: Send, security_headers: Iterable[tuple[str, str]], scope: Scope, timeout: asyncio.Timeout
@@ -344,6 +404,7 @@ class _SecuredSend:
         self._is_cacheable = scope["path"].startswith("/static/") or scope["path"].endswith("/agent-card.json")
         self._is_head = scope["method"] == "HEAD"
         self._has_code = b"code=" in scope.get("query_string", b"")
+        """Whether the URL may contain the secret code of a link, such as a sign-in link."""
 
     def abandon(self) -> None:
         """Cancel the request of a client that has disconnected, unless the response has started.
@@ -352,6 +413,7 @@ class _SecuredSend:
         """
         if self.status is None and not self._timeout.expired():
             self.is_abandoned = True
+            # A deadline in the past makes the timeout cancel the request at once.
             self._timeout.reschedule(0)
 
     async def __call__(self, message: Message) -> None:
@@ -362,6 +424,7 @@ class _SecuredSend:
                 headers[name] = value
             if self._has_code:  # keep the secret in the page's URL from the resources that it loads
                 headers["Referrer-Policy"] = "strict-origin"
+            # Only static files and agent cards may be cached, and only if they succeed and set their own policy.
             if not (self._is_cacheable and "cache-control" in headers and self.status < 400):
                 headers["Cache-Control"] = "no-store"
             if headers.get("content-type", "").startswith(_STREAM) or "content-disposition" in headers:

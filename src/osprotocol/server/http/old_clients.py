@@ -1,11 +1,14 @@
-"""Serves the Python clients of the releases 376b92e and 62416b8, which send no version and read replies strictly.
+"""Old releases only: adapts requests and responses for the Python clients of the two 0.1 releases.
 
-Both reject unknown values of a closed set, and unknown fields below the top level of a reply. `OldClients` recognizes
-them and rewrites their replies. For every other caller it costs one check of the User-Agent.
+These releases are named by commit: `FIRST` is 376b92e (early 0.1) and `SECOND` is 62416b8 (late 0.1). Their clients
+send no version, and reject unknown values of a closed set and unknown fields below the top level of a response. The
+middleware `OldClients` recognizes them and rewrites their responses; every other caller costs one check of the
+User-Agent. The route that starts runs calls `translate_start`.
 
-The two send identical requests, except to start, retry or gate a run. What such a request reveals is kept in a cookie
-for that client, and in the database for later clients with the same token. A client of unknown release gets all that
-62416b8 reads, but no field that has its default: 376b92e can read that unless a newer field is in use.
+The two clients send identical requests, except to start, retry or gate a run. The release that such a request *reveals*
+is kept in a cookie for that client, and in the database for later clients with the same token. A client of unknown
+release gets everything that 62416b8 reads, but no newer field that has its default value, so 376b92e can read the
+response unless such a field is in use. See docs/upgrading-from-0.1.md.
 """
 
 from __future__ import annotations
@@ -47,12 +50,14 @@ from osprotocol.workflow import known_workflows
 FIRST: Final = "376b92e"
 SECOND: Final = "62416b8"
 _UNKNOWN: Final = "unknown"
+"""Stands for a client that appears to be old, but has not revealed which of the two releases it is."""
 _COOKIE: Final = "osp_client"
 _FIRST_BODY: Final = "osprotocol.first-body"
-"""The scope key of the raw body of a request from 376b92e."""
+"""The scope key under which `_Exchange` leaves the raw body of a request from 376b92e for `translate_start`."""
 _HTTPX: Final = "python-httpx2/"
+"""The start of httpx2's default User-Agent, which both old clients send."""
 _RELEASE_BY_AGENT: Final = {f"osprotocol/{release}": release for release in (FIRST, SECOND)}
-"""With these, an operator states the release that uses a token."""
+"""The User-Agent values with which an operator can state which release uses a token."""
 _AGENTS: Final = tuple(agent.encode() for agent in (_HTTPX, *_RELEASE_BY_AGENT))
 
 _NESTED_FIELDS: Final = {
@@ -69,22 +74,29 @@ _NESTED_FIELDS: Final = {
     "Waiting": ("kind since who until requestId settled prompt runId", "key"),
     "WorkflowStatistics": ("workflow runs medianWaitMs", "continued medianMs"),
 }
-"""The fields of nested models that both clients accept, and those that only 62416b8 accepts. It never changes."""
+"""By model name, the fields that both clients accept and those that only 62416b8 accepts, separated by spaces.
+
+This describes released code, so it never changes.
+"""
 _FIRST_WAITS: Final = ("approval", "input", "paused", "attention")
+"""The kinds of `Waiting` that 376b92e knows."""
 _FIRST_FACT_COUNTS: Final = {"idempotency-conflict": 3, "not-an-approver": 4, "request-not-found": 3, "wrong-task": 1}
-"""Errors whose constructors took fewer arguments in 376b92e."""
+"""By error code, the number of constructor arguments (``facts``) in 376b92e, for errors that have gained more."""
 
 _log = logging.getLogger("osprotocol.server")
 
 
 class OldClients:
-    """ASGI middleware that adapts the replies to old clients. It runs after `SecurityMiddleware` has read the body."""
+    """ASGI middleware that adapts responses for old clients.
+
+    It runs inside `SecurityMiddleware`, so a request's whole body arrives as one message.
+    """
 
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Pass a request on, through an `_Exchange` if it may come from an old client."""
+        """Forward a request, through an `_Exchange` if it may come from an old client."""
         agent = next((value for name, value in scope.get("headers", ()) if name == b"user-agent"), b"")
         if agent.startswith(_AGENTS) and _has_client_headers(request := HttpRequest(scope)):
             exchange = _Exchange(request, receive, send)
@@ -96,6 +108,10 @@ class OldClients:
 
 
 def _has_client_headers(request: HttpRequest) -> bool:
+    """Return whether an API request has the headers that old clients send, or states its release in the User-Agent.
+
+    Old clients send a bearer token, an explicit Accept header, and with each POST an Idempotency-Key of 32 hex digits.
+    """
     headers = request.headers
     if not request.scope["path"].startswith(API) or not headers.get("authorization", "").startswith("Bearer "):
         return False
@@ -115,10 +131,14 @@ def _is_typical(request: HttpRequest) -> bool:
 
 
 def _release_of_post(path: str, body: bytes) -> str | None:
-    """Return the release that wrote a body. Both send every option that they have, unless it is None."""
+    """Return the release that wrote the body of a start, retry or gate; None if the body does not reveal it.
+
+    Both releases send every option that they have, unless it is None. So an option that 62416b8 added tells them apart:
+    ``headStartMs`` in a start, ``again`` in a retry, and ``channels`` in a gate.
+    """
     if path == f"{API}/runs":
-        _, found, options = body.rpartition(b',"options":{')
-        if found and b'"labels":{' in options:
+        _, separator, options = body.rpartition(b',"options":{')
+        if separator and b'"labels":{' in options:
             return SECOND if re.search(rb'"headStartMs":[0-9]', options) else FIRST
     elif path.endswith("/retry"):
         return {b"{}": FIRST, b'{"again":false}': SECOND, b'{"again":true}': SECOND}.get(body)
@@ -128,19 +148,31 @@ def _release_of_post(path: str, body: bytes) -> str | None:
 
 
 class _Exchange:
-    """One request that may come from an old client, and its reply."""
+    """Wraps the ASGI `receive` and `send` of one request that may come from an old client.
+
+    `receive` inspects the body for the release. When the response starts, `_begin` settles the release. A response that
+    needs adapting is held back until its body is there, and `_finish` sends the rewritten form.
+    """
 
     def __init__(self, request: HttpRequest, receive: Receive, send: Send) -> None:
         self._request, self._receive, self._send = request, receive, send
         cookie = request.cookies.get(_COOKIE)
         self._cookie = cookie if cookie in (FIRST, SECOND, _UNKNOWN) else None
+        """The release in the client's cookie; None if it has no valid cookie."""
         self._revealed = _RELEASE_BY_AGENT.get(request.headers["user-agent"])
+        """The release that this request has revealed by its User-Agent or its body, if any."""
         self._own: str | None = None
-        """The release that this client's own requests have revealed."""
+        """The release according to this client's own requests, which goes into its cookie; None if it does not seem
+        old."""
         self._release: str | None = None
-        """The release that the reply is adapted to; None leaves it unchanged."""
+        """The release that the response is adapted to; None leaves it unchanged.
+
+        It equals `_own`, unless the client has not revealed its release and its token was last used by 376b92e.
+        """
         self._model: type[Wire] | None = None
+        """The model of a JSON response that needs adapting; None for an error, or if nothing is adapted."""
         self._held: Message | None = None
+        """The response's start message, held back until the length of the rewritten body is known."""
 
     async def receive(self) -> Message:
         message, scope = await self._receive(), self._request.scope
@@ -157,42 +189,49 @@ class _Exchange:
         elif self._held is not None:
             await self._finish(self._held, message["body"])
         elif self._model is not None and message["body"].startswith(b"{") and message["body"].endswith(b"}"):
-            item = from_json(message["body"])  # of a page from `reply_whole_items`
+            # `reply_whole_items` streams a page with each item as a chunk of its own. Adapt it as a page of one.
+            item = from_json(message["body"])
             self._adapt(self._model, {"items": [item]})
             await self._send({**message, "body": to_json(item)})
         else:
             await self._send(message)
 
     async def _begin(self, start: Message) -> None:
+        """Handle the start of the response: identify the client, set its cookie, and send or hold back the message."""
         headers = MutableHeaders(scope=start)
         if getattr(self._request.state, "principal", None) is not None:
             await self._identify()
             if self._own != self._cookie:
                 headers.append("Set-Cookie", f"{_COOKIE}={self._own}; Path=/; HttpOnly; SameSite=Strict")
-        kind = headers.get("content-type") if self._release is not None else None
-        if kind == JSON:
+        content_type = headers.get("content-type") if self._release is not None else None
+        if content_type == JSON:
+            # FastAPI stores the matched route in the scope. `responses_of` has declared its model for each status.
             self._model = self._request.scope["route"].responses.get(start["status"], {}).get("model")
-        if (self._model is not None or kind == MEDIA_TYPE) and "content-length" in headers:
+        if (self._model is not None or content_type == MEDIA_TYPE) and "content-length" in headers:
             self._held = start
         else:
             await self._send(start)
 
     async def _identify(self) -> None:
+        """Set `_own` and `_release`, and store a newly revealed release for the client's token."""
         self._own = self._release = self._revealed or self._cookie or (_UNKNOWN if _is_typical(self._request) else None)
+        # The cookie names the release, so the database is not needed.
         if self._revealed is None and self._own in (FIRST, SECOND):
             return
         state = ScopedState(self._request)
-        name = f"client of {state.principal.via}"
+        setting_name = f"client of {state.principal.via}"
         try:
-            remembered = await state.services.settings.get(name)
+            remembered = await state.services.settings.get(setting_name)
             if self._revealed is None:
                 self._release = FIRST if remembered == FIRST else self._own
+            # Only a stored `FIRST` has any effect, so `SECOND` is stored only to replace it.
             elif self._revealed != (remembered or SECOND):
-                await state.services.settings.set(name, self._revealed)
+                await state.services.settings.set(setting_name, self._revealed)
         except OSProtocolError as error:  # the request itself has been carried out, so it gets its reply
             _log.warning("cannot look up or store which release uses %s: %s", state.principal.via, error)
 
     async def _finish(self, start: Message, body: bytes) -> None:
+        """Send the held response with its rewritten body, or an error response if rewriting raises an error."""
         try:
             body = await self._rewritten(from_json(body))
         except OSProtocolError as error:
@@ -203,6 +242,7 @@ class _Exchange:
         await self._send({"type": "http.response.body", "body": body})
 
     async def _rewritten(self, data: dict[str, Any]) -> bytes:
+        """Return the adapted JSON of a parsed response, which is a problem document if `_model` is None."""
         if self._model is None:
             if self._release == FIRST and data["code"] == RequestClosedError.code:
                 await self._check_not_final()
@@ -225,11 +265,13 @@ class _Exchange:
             raise InvalidTransitionError(run.run_id, f"answer its {kind}", run.status.value)
 
     async def _with_whole_result(self, detail: dict[str, Any]) -> bytes:
-        """Return the JSON of a run for a client that may know neither `large` nor `damaged`, and takes `result` as is.
+        """Return the JSON of a `RunDetail` with the whole result in place of a preview.
+
+        The client may know neither `large` nor `damaged`, and would mistake the preview for the result.
 
         Raises:
             NotPermittedError: a viewer with 376b92e may not read a result of that size.
-            CorruptDatabaseError: the result is damaged.
+            CorruptDatabaseError: the result is damaged, and the client is 376b92e.
         """
         if detail.get("damaged") and detail["status"] == "completed" and self._release == FIRST:
             raise CorruptDatabaseError(f"run {detail['id']}", detail["damaged"])
@@ -243,6 +285,7 @@ class _Exchange:
                 raise
             return to_json(detail)  # 62416b8 can read the run, and gets the error when it downloads the result
         del detail["result"]
+        # Splice in the stored JSON before the closing brace, without parsing it.
         return b"".join([to_json(detail)[:-1], b',"result":', *parts, b"}"])
 
     def _adapt(self, model: type[Wire], data: dict[str, Any]) -> None:
@@ -256,22 +299,27 @@ class _Exchange:
 
 
 def adapt(model: type[Wire], data: dict[str, Any], release: str | None) -> None:
-    """Change the wire form of a model in place, so that a release can read it. User data is not touched."""
+    """Change a model's parsed JSON in place, recursively, so that a release can read it. User data is not touched.
+
+    376b92e gets only the nested fields that both releases accept. Any other `release` also gets those that 62416b8
+    added, unless they have their default value.
+    """
     if release == FIRST:
         _use_first_values(model, data)
     if model.__name__ in _NESTED_FIELDS:
-        common, added = (names.split() for names in _NESTED_FIELDS[model.__name__])
-        for name in data.keys() - common:
-            if release == FIRST or name not in added or data[name] == _defaults(model)[name]:
+        common_fields, added_fields = (names.split() for names in _NESTED_FIELDS[model.__name__])
+        for name in data.keys() - common_fields:
+            if release == FIRST or name not in added_fields or data[name] == _defaults(model)[name]:
                 del data[name]
-    for name, inner in _nested_models(model).items():
+    for name, nested_model in _nested_models(model).items():
         value = data.get(name)
         for item in value if isinstance(value, list) else [value]:
             if isinstance(item, dict):
-                adapt(inner, item, release)
+                adapt(nested_model, item, release)
 
 
 def _use_first_values(model: type[Wire], data: dict[str, Any]) -> None:
+    """Replace or drop the kinds and statuses that 376b92e does not know."""
     if issubclass(model, RunSnapshot):
         data["waitingOn"] = [wait for wait in data["waitingOn"] if wait["kind"] in _FIRST_WAITS]
     elif model is StepRecord and data["status"] == "interrupted":
@@ -282,16 +330,18 @@ def _use_first_values(model: type[Wire], data: dict[str, Any]) -> None:
 
 @cache
 def _defaults(model: type[Wire]) -> dict[str, Any]:
+    """Return the default of each of a model's fields, by its name in JSON."""
     return {field.alias or name: field.default for name, field in model.model_fields.items()}
 
 
 @cache
 def _nested_models(model: type[Wire]) -> dict[str, type[Wire]]:
+    """Return the model of each field that holds a model, a list of models or an optional model, by its name in JSON."""
     return {
-        field.alias or name: kind
+        field.alias or name: annotation
         for name, field in model.model_fields.items()
-        for kind in (field.annotation, *get_args(field.annotation))
-        if isinstance(kind, type) and Wire in kind.__mro__
+        for annotation in (field.annotation, *get_args(field.annotation))
+        if isinstance(annotation, type) and Wire in annotation.__mro__
     }
 
 
@@ -303,12 +353,15 @@ def adapt_problem(problem: dict[str, Any], release: str | None) -> None:
 
 
 def _unname_input(event: dict[str, Any]) -> None:
-    """Unwrap the input of ``run.started``, which is the bare value in 376b92e."""
+    """Replace ``{"name": value}`` with the bare value in the input of a ``run.started`` event, as 376b92e expects.
+
+    This applies only to a loaded workflow with at most one parameter.
+    """
     workflow = known_workflows().get(event["name"]) if event["type"] == "run.started" else None
-    if workflow is not None and isinstance(given := event["data"].get("input"), dict):
+    if workflow is not None and isinstance(named_input := event["data"].get("input"), dict):
         names = (workflow.parameters.schema or {}).get("properties", {}).keys()
-        if len(names) <= 1 and given.keys() == names:
-            event["data"]["input"] = next(iter(given.values()), None)
+        if len(names) <= 1 and named_input.keys() == names:
+            event["data"]["input"] = next(iter(named_input.values()), None)
 
 
 # ----------------------------------------------------------------------- starts
@@ -318,36 +371,47 @@ def translate_start(request: HttpRequest, parameters: Parameters, body: StartBod
     """Translate a start from a client of 376b92e to the current form. Any other start is returned unchanged."""
     if _FIRST_BODY not in request.scope:
         return body
-    options, sent = body.options, from_json(request.scope[_FIRST_BODY])
-    if options is not None and options.retry is not None and "maxDelayMs" not in sent["options"]["retry"]:
+    options, raw_fields = body.options, from_json(request.scope[_FIRST_BODY])
+    # The client omits options that are None, so a missing "maxDelayMs" means None, not today's default.
+    if options is not None and options.retry is not None and "maxDelayMs" not in raw_fields["options"]["retry"]:
         options = replace(options, retry=replace(options.retry, max_delay_ms=None))
     return body.model_copy(update={"input": _named_input(parameters, body.input), "options": options})
 
 
 def _named_input(parameters: Parameters, value: Any) -> Any:
+    """Convert the bare input that 376b92e sends to arguments by name: ``5`` becomes ``{"count": 5}``.
+
+    The value is not wrapped if the workflow has no single main parameter, or if the value does not fit that parameter.
+    """
     schema = parameters.schema
-    only = only_name(schema)
-    if schema is None or only is None or value is None:
+    parameter_name = only_name(schema)
+    if schema is None or parameter_name is None or value is None:
         return value
-    declared, other = bare_fields(schema), other_bare_fields(schema)
+    schema_by_field, extra_field_schema = bare_fields(schema), other_bare_fields(schema)
     if isinstance(value, dict):
-        if value and other is None and not value.keys() & declared.keys():
+        # The object has no field that the parameter's type accepts, so it may already be arguments by name.
+        if value and extra_field_schema is None and not value.keys() & schema_by_field.keys():
             return value
-        value = {name: _as_typed(item, declared.get(name, other), schema) for name, item in value.items()}
+        value = {
+            name: _as_typed(item, schema_by_field.get(name, extra_field_schema), schema) for name, item in value.items()
+        }
     else:
-        value = _as_typed(value, schema["properties"][only], schema)
+        value = _as_typed(value, schema["properties"][parameter_name], schema)
     with suppress(InvalidValueError):  # the route reports it, unless the value is valid as arguments by name
-        parameters.read_named({only: value})
-        return {only: value}
+        parameters.read_named({parameter_name: value})
+        return {parameter_name: value}
     return value
 
 
-def _as_typed(value: Any, kind: Mapping[str, Any] | None, schema: Mapping[str, Any]) -> Any:
-    """Turn a value back into the typed text where only a string fits: the old ``osp run`` misreads today's schema.
+def _as_typed(value: Any, value_schema: Mapping[str, Any] | None, schema: Mapping[str, Any]) -> Any:
+    """Return an integer or boolean as text if `value_schema` allows only strings, and any other value unchanged.
 
-    A float stays as it is and is rejected, because its spelling is lost.
+    The old ``osp run`` misreads today's schema, and sends ``5`` where the user typed the text "5". A float stays as it
+    is and is rejected, because its spelling is lost. `schema` is the whole schema, for resolving references.
     """
     types = {
-        str(one.get("type")) for one in expand_branches([kind], schema) if not one.keys() & {"$ref", "anyOf", "format"}
+        str(branch.get("type"))
+        for branch in expand_branches([value_schema], schema)
+        if not branch.keys() & {"$ref", "anyOf", "format"}
     }
     return to_json(value).decode() if isinstance(value, int) and types - {"null"} == {"string"} else value

@@ -1,4 +1,9 @@
-"""The OpenAPI description: adds what FastAPI cannot infer from the routes."""
+"""Builds the API's OpenAPI document, adding what FastAPI cannot infer from the routes.
+
+Routes return raw responses and parse their bodies in a dependency, so FastAPI sees neither model. Each route therefore
+declares its responses with `responses_of` and one of the tuples of errors here. `describe` then adds request bodies,
+permissions and the errors that all routes share.
+"""
 
 from __future__ import annotations
 
@@ -31,6 +36,7 @@ READ_ERRORS: tuple[ErrorType, ...] = (
     e.TooManyRequestsError,
     e.StoreError,
 )
+"""The errors of any authenticated route. The tuples below extend it for routes that look up or change something."""
 RUN_LOOKUP_ERRORS: tuple[ErrorType, ...] = (*READ_ERRORS, e.InvalidNameError, e.RunNotFoundError, e.AmbiguousRunIdError)
 REQUEST_LOOKUP_ERRORS: tuple[ErrorType, ...] = (
     *READ_ERRORS,
@@ -46,29 +52,30 @@ WRITE_ERRORS: tuple[ErrorType, ...] = (
 )
 _TEXT = {"type": "string"}
 _SSE_EVENT = {"type": "object", "properties": {"id": _TEXT, "event": _TEXT, "data": _TEXT}}
-"""Tools apply the schema of an event stream to each of its events."""
+"""The schema of one server-sent event. OpenAPI tools apply the schema of an event stream to each of its events."""
 
 
 def responses_of(
     model: Any, *errors: ErrorType, status: int = 200, also: int | None = None, kind: str | None = None
 ) -> dict[int | str, dict[str, Any]]:
-    """Build the ``responses`` argument of a route.
+    """Build the ``responses`` argument of a route. Errors with the same status share an entry that lists their codes.
 
     Args:
         model: the response model; None for an empty body.
         errors: the errors that the route may return.
         status: the status code of a success.
         also: a second status code with the same body.
-        kind: an additional media type of the response.
+        kind: an additional media type of the response, such as ``text/event-stream``.
     """
     responses: dict[int | str, dict[str, Any]] = {}
     for code in (status, also):
         if code is not None:
             responses[code] = {"model": model} if model is not None else {}
             if kind is not None:
-                is_only_stream = model is None and kind == "text/event-stream"  # the others stay as released
+                # A route that also returns JSON keeps the plain text schema with which it was released.
+                is_only_stream = model is None and kind == "text/event-stream"
                 responses[code]["content"] = {kind: {"schema": _SSE_EVENT if is_only_stream else _TEXT}}
-    for error in sorted(set(errors), key=lambda one: one.code):
+    for error in sorted(set(errors), key=lambda error_type: error_type.code):
         entry = responses.setdefault(
             error.http_status,
             {"description": "", **_PROBLEM},
@@ -78,17 +85,21 @@ def responses_of(
 
 
 class _SchemaGenerator(GenerateJsonSchema):
-    """Omits the fields that have no JSON form: functions and connections."""
+    """A pydantic schema generator that omits fields without a JSON form, such as functions and connections.
+
+    pydantic calls the method for each kind of type, and leaves out a field whose method raises `PydanticOmit`.
+    """
 
     def callable_schema(self, schema: core_schema.CallableSchema) -> JsonSchemaValue:
         raise PydanticOmit
 
     def tuple_schema(self, schema: core_schema.TupleSchema) -> JsonSchemaValue:
         generated = super().tuple_schema(schema)
-        parts = generated.get("prefixItems", [])
-        if parts and all(part == parts[0] for part in parts):  # not every tool reads prefixItems
+        item_schemas = generated.get("prefixItems", [])
+        # Describe a tuple whose items have one type as a plain array, because not every tool reads "prefixItems".
+        if item_schemas and all(item_schema == item_schemas[0] for item_schema in item_schemas):
             del generated["prefixItems"]
-            generated["items"] = parts[0]
+            generated["items"] = item_schemas[0]
         return generated
 
     def nullable_schema(self, schema: core_schema.NullableSchema) -> JsonSchemaValue:
@@ -125,19 +136,22 @@ def describe(app: FastAPI, routers: Iterable[APIRouter]) -> dict[str, Any]:
     """
     document = get_openapi(title=app.title, version=app.version, description=app.description, routes=app.routes)
     document["servers"] = [{"url": "/"}]
-    routes = {route.name: route for router in routers for route in router.routes if isinstance(route, APIRoute)}
+    route_by_name = {route.name: route for router in routers for route in router.routes if isinstance(route, APIRoute)}
     models: set[type[BaseModel]] = {Problem, Part, StreamItem}  # live streams send the last two
-    for path, item in document["paths"].items():
-        for method, operation in item.items():
-            route = routes[operation["operationId"]]
+    for path, operation_by_method in document["paths"].items():
+        for method, operation in operation_by_method.items():
+            # `api_router` makes a route's name its operation id.
+            route = route_by_name[operation["operationId"]]
             _complete_operation(operation, route, path, method, models)
     schemas = document.setdefault("components", {}).setdefault("schemas", {})
+    # Drop FastAPI's own error models, because the server sends a `Problem` instead.
     for unused in ("HTTPValidationError", "ValidationError"):
         schemas.pop(unused, None)
-    # Only an interrupt and the response for a single gate have it, so the public model does not.
+    # The public model `Request` has no "notes" field, but the JSON of an interrupt and of a single gate's response
+    # does.
     schemas["Request"]["properties"][NOTES] = schemas["RunDetail"]["properties"][NOTES]
     _, generated = models_json_schema(
-        [(model, "validation") for model in sorted(models, key=lambda one: one.__name__)],
+        [(model, "validation") for model in sorted(models, key=lambda model: model.__name__)],
         ref_template="#/components/schemas/{model}",
         schema_generator=_SchemaGenerator,
     )
@@ -149,43 +163,52 @@ def describe(app: FastAPI, routers: Iterable[APIRouter]) -> dict[str, Any]:
 
 
 def permission_of(route: APIRoute) -> Permission:
-    """Return the permission that a route requires."""
+    """Return the permission that a route requires, which `allow` has stored on the route's dependency function."""
     permissions = [
-        one.call.permission  # type: ignore[union-attr]
-        for one in route.dependant.dependencies
-        if hasattr(one.call, "permission")
+        dependency.call.permission  # type: ignore[union-attr]
+        for dependency in route.dependant.dependencies
+        if hasattr(dependency.call, "permission")
     ]
     return Permission(permissions[0])
 
 
 def body_of(route: APIRoute) -> tuple[type[BaseModel], bool] | None:
-    """Return the model of a route's body and whether the body is optional; None if it takes no body."""
-    for one in route.dependant.dependencies:
-        if hasattr(one.call, "body_model"):
-            return one.call.body_model, one.call.body_is_optional  # type: ignore[union-attr]
+    """Return the model of a route's body and whether the body is optional; None if the route takes no body.
+
+    `json_body` in `responses.py` has stored both on the route's dependency function.
+    """
+    for dependency in route.dependant.dependencies:
+        if hasattr(dependency.call, "body_model"):
+            return dependency.call.body_model, dependency.call.body_is_optional  # type: ignore[union-attr]
     return None
 
 
 def _complete_operation(
     operation: dict[str, Any], route: APIRoute, path: str, method: str, models: set[type[BaseModel]]
 ) -> None:
+    """Add the summary, permission, body and shared errors to a route's OpenAPI operation, in place.
+
+    The model of the body is added to `models`, so that the caller generates its schema.
+    """
     operation["summary"] = (route.endpoint.__doc__ or route.name).splitlines()[0].rstrip(".")
     operation["x-permission"] = permission_of(route).name.lower()
     if permission_of(route) is not Permission.PUBLIC:
         operation["security"] = [{"token": []}]
     responses = operation["responses"]
+    # FastAPI adds this response to every route with parameters, but the server never sends that model.
     if "HTTPValidationError" in str(responses.get("422")):
         del responses["422"]
-    added = dict(COMMON_ERRORS)
+    description_by_status = dict(COMMON_ERRORS)
     body = body_of(route)
     if body is not None:
-        added |= _BODY_ERRORS
+        description_by_status |= _BODY_ERRORS
+        # `body` is the model and whether it is optional.
         models.add(body[0])
         schema = {"$ref": f"#/components/schemas/{body[0].__name__}"}
         operation["requestBody"] = {"required": not body[1], "content": {"application/json": {"schema": schema}}}
     if method == "post":
         operation.setdefault("parameters", []).append(_IDEMPOTENCY_KEY_PARAMETER)
-    for status, text in added.items():
+    for status, description in description_by_status.items():
         if str(status) not in responses:
-            responses[str(status)] = {"description": text, **_PROBLEM}
+            responses[str(status)] = {"description": description, **_PROBLEM}
     operation["responses"] = {status: responses[status] for status in sorted(responses)}

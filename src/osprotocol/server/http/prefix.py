@@ -1,4 +1,8 @@
-"""Serving under a path, such as ``/ops``. Routes and pages know only paths without it, and `url` adds it to links."""
+"""Lets the server run under a path prefix, such as ``/ops``, behind a reverse proxy.
+
+Routes and pages work with paths that lack the prefix. `UnderPrefix` strips it from incoming requests, and `url` adds it
+to every link and redirect that reaches a client.
+"""
 
 from __future__ import annotations
 
@@ -10,19 +14,23 @@ _prefix: ContextVar[str] = ContextVar("prefix", default="")
 
 
 def url(target: str) -> str:
-    """Return the address at which the current request's client reaches a path. A query or a full URL is unchanged."""
+    """Return a path with the current request's prefix. A target that does not begin with a slash is unchanged."""
     return _prefix.get() + target if target.startswith("/") else target
 
 
 class UnderPrefix:
-    """ASGI middleware that strips the prefix, unless the proxy has. No route begins like it, so that is unambiguous."""
+    """ASGI middleware that strips the prefix from a request's path, unless the proxy has already done so.
+
+    This is unambiguous, because `start_checks.py` rejects a prefix that begins like a route.
+    """
 
     def __init__(self, app: ASGIApp, prefix: str) -> None:
         self._app, self._prefix = app, prefix
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Pass a request on, in the same scope: its connection reads what other middleware adds there."""
+        """Forward a request without the prefix, and make the prefix available to `url`."""
         if scope["type"] == "http" and f"{scope['path']}/".startswith(f"{self._prefix}/"):
+            # Do not copy the scope: `connections.py` reads the disconnect callback that `middleware.py` adds to it.
             scope["path"] = scope["path"].removeprefix(self._prefix) or "/"
         token = _prefix.set(self._prefix)
         try:

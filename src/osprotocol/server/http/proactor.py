@@ -1,8 +1,8 @@
-"""Accepts connections on a proactor loop, which is Windows' default.
+"""Accepts connections on asyncio's proactor event loop, which is the default on Windows.
 
-There, asyncio's own server does not survive clients that reset their connections, as browsers do. After a reset during
-the accept, it closes the listening socket for good (CPython issue 93821). After a later one, it logs a traceback and
-never finishes closing that connection.
+On that loop, asyncio's own server does not survive clients that reset their connections, as browsers do. After a reset
+during the accept, it closes the listening socket for good (a known bug in CPython). After a later reset, it logs a
+traceback and never finishes closing that connection. So `serve.py` runs `accept_forever` there instead.
 """
 
 from __future__ import annotations
@@ -15,14 +15,16 @@ from collections.abc import Callable
 from contextlib import suppress
 
 _PAUSE_S = 0.1
-"""After a failure, which may last."""
+"""The delay after a failed accept, so that a persistent failure does not cause a busy loop."""
 
 _log = logging.getLogger("osprotocol.server")
 
 
 class _Accepted(socket.socket):
+    """A socket whose `shutdown` never fails, so that asyncio can finish closing a connection that was reset."""
+
     def shutdown(self, how: int, /) -> None:
-        with suppress(OSError):  # the client has done so
+        with suppress(OSError):  # The client has already closed the connection.
             super().shutdown(how)
 
 
@@ -32,12 +34,13 @@ def is_proactor() -> bool:
 
 
 async def accept_forever(listening: socket.socket, new_protocol: Callable[[], asyncio.Protocol]) -> None:
-    """Give each new connection a protocol, until this is cancelled."""
+    """Accept connections until cancelled, and attach a protocol object from `new_protocol` to each."""
     loop = asyncio.get_running_loop()
     while True:
         try:
-            plain, _ = await loop.sock_accept(listening)
-            accepted = _Accepted(plain.family, plain.type, socket.IPPROTO_TCP, plain.detach())
+            client_socket, _ = await loop.sock_accept(listening)
+            # Move the descriptor into an `_Accepted`. With IPPROTO_TCP named, asyncio turns Nagle's algorithm off.
+            accepted = _Accepted(client_socket.family, client_socket.type, socket.IPPROTO_TCP, client_socket.detach())
             await loop.connect_accepted_socket(new_protocol, accepted)
         except OSError as error:
             _log.info("a connection was not accepted: %s", error)

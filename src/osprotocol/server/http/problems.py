@@ -1,4 +1,8 @@
-"""Errors as HTTP responses: ``application/problem+json`` with the error's stable code (RFC 9457)."""
+"""Converts errors to HTTP responses in the format ``application/problem+json`` (RFC 9457).
+
+Such a *problem* has the error's stable code and its constructor arguments, the *facts*, from which the Python client
+raises the same exception. `error_handlers.py` and the middleware send these responses.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +33,7 @@ def problem_of(error: OSProtocolError) -> Problem:
 
 
 def error_response(error: OSProtocolError) -> Response:
-    """Return the HTTP response for an error."""
+    """Return the response for one of the library's errors, with the headers that its status requires."""
     headers: dict[str, str] = {}
     if isinstance(error, TooManyRequestsError):
         headers["Retry-After"] = str(error.retry_after_s)

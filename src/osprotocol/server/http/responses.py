@@ -1,4 +1,9 @@
-"""Request bodies and responses: strict JSON in both directions, and one execution per Idempotency-Key."""
+"""Parses the JSON bodies of API requests, builds JSON responses, and executes a write once per Idempotency-Key.
+
+A route that changes something declares its body with `json_body`, receives a `Call`, and passes that to `execute_once`.
+Responses are often assembled from bytes, so that stored JSON is sent unchanged, with its exact numbers and its type
+metadata. That metadata also travels in a body's ``notes`` field; see `_values/notes_field.py`.
+"""
 
 from __future__ import annotations
 
@@ -47,7 +52,7 @@ API = "/api/v1"
 KEY_HEADER = "Idempotency-Key"
 REPLAYED_HEADER = "Idempotency-Replayed"
 MAX_STORED_BYTES = 65_536
-"""The maximum size of a stored response. Larger ones are not stored, so that they cannot fill the database."""
+"""The largest response body that is stored for an Idempotency-Key, so that responses cannot fill the database."""
 _COLLECTION_BY_SEGMENT = {"runs": "runs", "retry": "runs", "fork": "runs", "trigger": "runs", "requests": "requests"}
 """The collection of the resource that a POST creates, by the last segment of its path."""
 _PRINTABLE_ASCII = range(0x20, 0x7F)
@@ -59,7 +64,7 @@ _log = logging.getLogger("osprotocol.server")
 
 
 def reply(content: BaseModel | bytes, status: int = 200, location: str | None = None) -> Response:
-    """Return a model or raw JSON as a response. `location` is the path of the created resource."""
+    """Return a model or raw JSON as a response. `location` is the path of a created resource, relative to `API`."""
     body = content if isinstance(content, bytes) else json_with_notes(content)
     return Response(body, status, None if location is None else {"Location": url(API + location)}, JSON)
 
@@ -71,14 +76,17 @@ def reply_items(items: Iterable[BaseModel], next_cursor: str | None = None) -> R
 
 
 def reply_whole_items(engine: Engine, items: Sequence[Holder], next_cursor: str | None = None) -> Response:
-    """Return events, steps or requests as a page with complete values, holding one large value in memory at a time."""
+    """Return events, steps or requests as a page, with their large values in place of previews.
+
+    A value over `MAX_INLINE_BYTES` stays a preview. The page is streamed, to hold one large value in memory at a time.
+    """
     if not any(whole_bytes(item) for item in items):
         return reply_items(items, next_cursor)
 
     async def chunks() -> AsyncIterator[bytes]:
         # Each item is a chunk of its own, which `old_clients` relies on.
-        for number, item in enumerate(items):
-            yield b"," if number else b'{"items":['
+        for index, item in enumerate(items):
+            yield b"," if index else b'{"items":['
             yield json_with_notes(await engine.whole(item))
         yield b'],"nextCursor":%b}' % to_json(next_cursor)
 
@@ -91,17 +99,19 @@ async def detail_of(engine: Engine, update: Update) -> bytes:
     For a result over MAX_INLINE_BYTES, only the preview is sent.
     """
     run, requests = update.read(), b",".join([json_with_notes(request) for request in update.requests()])
-    result, large = b"null" if update.result is None else update.result.encode(), b"null"
+    result_json, large_json = b"null" if update.result is None else update.result.encode(), b"null"
+    # A large result is stored separately. The run has only a preview, and a reference with the digest and size.
     preview_value, reference = preview(update.result) if has_large_value(update.result) else (None, None)
     if reference is not None:
-        result, large = to_json(preview_value), json_of(reference)
+        result_json, large_json = to_json(preview_value), json_of(reference)
         if reference.size <= MAX_INLINE_BYTES:
             try:
-                result = b"".join([part async for part in engine.read_value(update.run_id, reference.digest)])
-            except CorruptDatabaseError as damage:
-                run, result = run.model_copy(update={"damaged": str(damage)}), b"null"
-    detail = b'%b,"requests":[%b],"result":%b,"large":%b}' % (json_of(run)[:-1], requests, result, large)
-    return with_notes(detail, {"/result": result})
+                result_json = b"".join([part async for part in engine.read_value(update.run_id, reference.digest)])
+            except CorruptDatabaseError as error:
+                run, result_json = run.model_copy(update={"damaged": str(error)}), b"null"
+    # Append the further fields to the run's JSON object, in place of its closing brace.
+    detail = b'%b,"requests":[%b],"result":%b,"large":%b}' % (json_of(run)[:-1], requests, result_json, large_json)
+    return with_notes(detail, {"/result": result_json})
 
 
 # ------------------------------------------------------------------------ bodies
@@ -113,9 +123,9 @@ class Call(Generic[B]):
 
     Attributes:
         body: the validated body.
-        digest: the SHA-256 of the raw body, without its `notes`: a client may repeat a request without them.
-        target: the method and path.
-        key: the Idempotency-Key, if any.
+        digest: the SHA-256 of the raw body without its `notes`, since a client may repeat a request without them.
+        target: the method and path, such as ``POST /api/v1/runs``.
+        key: the Idempotency-Key; None if the request has none.
     """
 
     body: B
@@ -125,7 +135,7 @@ class Call(Generic[B]):
 
 
 def json_body(model: type[B], *, optional: bool = False) -> Any:
-    """Return the dependency that parses a route's body into a `Call`. An optional body may be omitted."""
+    """Return the FastAPI dependency that parses a route's body into a `Call`. If `optional`, no body means ``{}``."""
 
     async def read(request: Request) -> Call[B]:
         raw = as_utf8(await request.body())
@@ -133,6 +143,7 @@ def json_body(model: type[B], *, optional: bool = False) -> Any:
         if raw and content_type != JSON:
             raise InvalidOptionError("Content-Type", f"must be {JSON}, not {content_type or 'empty'}")
         if not (optional and not raw):
+            # Parse only to reject malformed or oversized JSON with our own errors. pydantic reads the bytes again.
             parse(raw, "body", limit=LARGE_BODY_BYTES, limit_name="BODY_BYTES")
         try:
             # Strict JSON: "yes" is not a boolean and "1" is not a number.
@@ -144,6 +155,7 @@ def json_body(model: type[B], *, optional: bool = False) -> Any:
             raw = without_notes(raw)
         return Call(body, hashlib.sha256(raw).hexdigest(), f"{request.method} {request.url.path}", _key_of(request))
 
+    # `body_of` in `openapi.py` reads these attributes to describe the route's body.
     read.body_model = model  # type: ignore[attr-defined]
     read.body_is_optional = optional  # type: ignore[attr-defined]
     return Depends(read)
@@ -153,15 +165,14 @@ def _with_annexes(body: B, raw: bytes) -> B:
     """Wrap a body's values in `ValueWithMetadata` where a client sent type metadata, in `notes` or as whitespace."""
     fields = vars(body)
     if NOTES not in fields:
-        return body  # it holds no value
+        return body  # Only a model that holds user values has this field.
     metadata_by_pointer = metadata_in(raw, fields)
     if not metadata_by_pointer:
         return body
     if LIST_FIELD in fields:
         items = enumerate(fields[LIST_FIELD])
         wrapped_items = tuple(
-            ValueWithMetadata(item, metadata_by_pointer.get(f"/{LIST_FIELD}/{position}", ""))
-            for position, item in items
+            ValueWithMetadata(item, metadata_by_pointer.get(f"/{LIST_FIELD}/{index}", "")) for index, item in items
         )
         return body.model_copy(update={LIST_FIELD: wrapped_items})
     [(pointer, metadata)] = metadata_by_pointer.items()  # any other body holds one value
@@ -170,10 +181,17 @@ def _with_annexes(body: B, raw: bytes) -> B:
 
 
 def _key_of(request: Request) -> str | None:
+    """Return the request's Idempotency-Key; None if it has none.
+
+    Raises:
+        InvalidOptionError: the key is empty, too long or not printable ASCII.
+    """
     key = request.headers.get(KEY_HEADER)
     if key is None:
         return None
-    if not 0 < len(key) <= limits.IDEMPOTENCY_KEY_CHARACTERS or any(ord(one) not in _PRINTABLE_ASCII for one in key):
+    if not 0 < len(key) <= limits.IDEMPOTENCY_KEY_CHARACTERS or any(
+        ord(character) not in _PRINTABLE_ASCII for character in key
+    ):
         raise InvalidOptionError(
             KEY_HEADER, f"must be 1 to {limits.IDEMPOTENCY_KEY_CHARACTERS} printable ASCII characters"
         )
@@ -183,7 +201,10 @@ def _key_of(request: Request) -> str | None:
 # -------------------------------------------------------------------- idempotency
 
 _lock_by_key: WeakValueDictionary[tuple[int, str], asyncio.Lock] = WeakValueDictionary()
-"""Serializes the requests with the same key: the second waits for the response of the first."""
+"""Serializes requests with the same Idempotency-Key, so that the second waits for the response of the first.
+
+The dict's key includes the id of the `Services` object, because one process may serve several databases.
+"""
 
 
 async def execute_once(
@@ -192,16 +213,19 @@ async def execute_once(
     execute: Callable[[], Awaitable[Response]],
     rebuild: Callable[[str | None], Awaitable[Response]],
 ) -> Response:
-    """Execute a write as the caller, at most once per Idempotency-Key.
+    """Execute a write on behalf of the caller, at most once per Idempotency-Key.
+
+    A repeated request gets the stored response, or a rebuilt one, with the header `REPLAYED_HEADER`. A request without
+    a key is always executed.
+
+    Survives a crash: the key is stored in the same commit as the change. The response is stored afterwards.
 
     Args:
         state: the server's state for the caller.
         call: the request.
         execute: makes the change and returns the response.
-        rebuild: takes the run id and builds a response from the current state. It is used when the change was made
-        but its response was lost or too large to store.
-
-    Survives a crash: the key is stored in the same commit as the change.
+        rebuild: takes the id of the affected run, if any, and builds a response from the current state. It is used when
+            the change was made but its response was lost or too large to store.
 
     Raises:
         DuplicateRequestError: the key was used with another request.
@@ -209,42 +233,46 @@ async def execute_once(
     if call.key is None:
         with acting_as(state.principal):
             return await execute()
-    scope = "\n".join((state.principal.name, call.target, call.key))
+    # A key is valid for one user, method and path.
+    scoped_key = "\n".join((state.principal.name, call.target, call.key))
+    # Include the workflows that the caller is limited to, so that a token with other access does not get this response.
     workflows = "" if state.principal.workflows is None else ",".join(sorted(state.principal.workflows))
     digest = hashlib.sha256(f"{call.digest}\n{workflows}".encode()).hexdigest()
-    lock = _lock_by_key.setdefault((id(state.services), scope), asyncio.Lock())
+    lock = _lock_by_key.setdefault((id(state.services), scoped_key), asyncio.Lock())
     async with lock:
-        stored = await state.services.idempotency.find_response(scope)
+        stored = await state.services.idempotency.find_response(scoped_key)
         if stored is None:
             try:
-                with acting_as(state.principal, scope, digest):
+                with acting_as(state.principal, scoped_key, digest):
                     response = await execute()
             except DuplicateRequestError:  # another server on the same database executed it
-                stored = await state.services.idempotency.find_response(scope)
+                stored = await state.services.idempotency.find_response(scoped_key)
                 if stored is None:
                     raise DuplicateRequestError(call.key) from None
             else:
-                await _store_response(state, scope, digest, response)
+                await _store_response(state, scoped_key, digest, response)
                 return response
         if stored.digest != digest:
             raise DuplicateRequestError(call.key, "was already used for another request")
         if stored.status is None or stored.body is None:
             response = await rebuild(stored.run)
-            await _store_response(state, scope, digest, response)
+            await _store_response(state, scoped_key, digest, response)
         else:
             response = _stored_response(stored.status, stored.body, call.target)
         response.headers[REPLAYED_HEADER] = "true"
         return response
 
 
-async def _store_response(state: ScopedState, scope: str, digest: str, response: Response) -> None:
+async def _store_response(state: ScopedState, scoped_key: str, digest: str, response: Response) -> None:
+    """Store a response for repeated requests, without its body if that is too large. A failure is only logged."""
     try:
         body = bytes(response.body).decode() if len(response.body) <= MAX_STORED_BYTES else None
-        await state.services.idempotency.store_response(scope, digest, response.status_code, body)
+        await state.services.idempotency.store_response(scoped_key, digest, response.status_code, body)
     except StoreError as error:
         _log.warning("could not store a response for its Idempotency-Key: %s", error)  # the change is committed
 
 
 def _stored_response(status: int, text: str, target: str) -> Response:
+    """Return a stored response. Headers are not stored, so the Location of a 201 is derived from the body's id."""
     collection = _COLLECTION_BY_SEGMENT.get(target.rpartition("/")[2]) if status == 201 else None
     return reply(text.encode(), status, None if collection is None else f"/{collection}/{decode(text)['id']}")

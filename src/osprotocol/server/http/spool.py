@@ -1,4 +1,9 @@
-"""`Spool`: keeps large bodies in temporary files while they arrive, before anyone knows who sends them."""
+"""Keeps the large bodies of incoming webhooks in temporary files while they arrive.
+
+A webhook's signature can be checked only once its whole body is there, so these bodies come from unknown senders and
+must not fill the memory. `middleware.py` has one `Spool`. It creates a `SpooledBody` for each such request, calls
+`append` for each chunk, and then calls `read` once.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +14,7 @@ from contextlib import AsyncExitStack, suppress
 from typing import IO, Final
 
 SPOOL_BYTES: Final = 1_024 * 1_048_576
-"""The limit on all temporary files together."""
+"""The limit on the total size of all temporary files."""
 
 _log = logging.getLogger("osprotocol.server")
 
@@ -19,9 +24,12 @@ class SpoolFullError(Exception):
 
 
 class Spool:
-    """The large bodies of one server. Only one is in memory at a time, and it has arrived completely.
+    """The state that all spooled bodies of one server share.
 
-    A slow sender therefore holds nothing that another request waits for.
+    Attributes:
+        size: the total bytes in temporary files.
+        turn: held by the one request whose body is in memory. It is taken only after the body has arrived, so a slow
+            sender never blocks another request.
     """
 
     def __init__(self) -> None:
@@ -30,7 +38,10 @@ class Spool:
 
 
 class SpooledBody:
-    """One body in a spool. It gives up its file, and then its turn in memory, at the latest when `cleanup` closes."""
+    """One request's body in a temporary file.
+
+    `cleanup` is closed when the request ends. That releases the spool's lock, and deletes the file if `read` has not.
+    """
 
     def __init__(self, spool: Spool, cleanup: AsyncExitStack) -> None:
         self._spool = spool
@@ -40,7 +51,7 @@ class SpooledBody:
         cleanup.callback(self._close)
 
     def append(self, part: bytes) -> None:
-        """Add to the body.
+        """Write a chunk to the body's file.
 
         Raises:
             SpoolFullError: the spool or the disk is full, or there is no temporary directory.
@@ -68,8 +79,9 @@ class SpooledBody:
         return body
 
     def _close(self) -> None:
+        """Delete the file and return its space to the spool. A second call has no effect."""
         self._spool.size -= self._size
         self._size = 0
         if self._file is not None:
-            with suppress(OSError):  # it tries again to write what did not fit
+            with suppress(OSError):  # Closing flushes, which fails again if the disk is full.
                 self._file.close()

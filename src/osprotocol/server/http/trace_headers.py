@@ -1,4 +1,7 @@
-"""The ``traceparent`` header of a request: the runs that it starts join the sender's trace."""
+"""Reads a request's W3C trace headers, so that the runs that the request starts join the sender's trace.
+
+`middleware.py` wraps each request in `joining_trace`, which sets the context variable `given_context`.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,10 @@ from osprotocol._tracing.provider import caller_context
 
 @contextmanager
 def joining_trace(scope: Scope) -> Iterator[None]:
-    """Use the request's trace context in the block, unless an application around ours has a span of that trace open."""
+    """Make the trace context in the request's headers the parent of the runs that start in the block.
+
+    If an application around ours already has a span of that trace open, that span remains the parent.
+    """
     headers = Headers(scope=scope)
     context = from_headers(",".join(headers.getlist("traceparent")), ",".join(headers.getlist("tracestate")))
     token = given_context.set(None if context is None or is_same_trace(context, caller_context()) else context)
