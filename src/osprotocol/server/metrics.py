@@ -1,4 +1,12 @@
-"""What a server tells Prometheus."""
+"""Produces the server's Prometheus metrics.
+
+There are two kinds. `Metrics` counts HTTP requests, webhook deliveries and notifications in this process as they
+happen. Everything about runs, queues, schedules and workers is computed at each scrape, from what the route in
+`routes/health.py` reads from the database and passes to `Metrics.text`.
+
+In prometheus_client, a *family* is one metric with all its series, and `add_metric` adds the series for some label
+values.
+"""
 
 from __future__ import annotations
 
@@ -27,12 +35,16 @@ from osprotocol.protocol.statistics import Statistics
 from osprotocol.server.streaming.hub import Hub
 
 DATABASE_UP = "osp_database_up", "Whether the server reaches its database. At 0, this is the only metric."
+"""The name and help text of the metric that `outage.py` reports as 0 during an outage."""
 CONTENT_TYPE = CONTENT_TYPE_LATEST
 _BUCKETS_S = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0)
+"""The upper bounds of the buckets for the duration of HTTP requests."""
 
 
 @dataclass
 class _Told(Collector):
+    """A fixed list of metrics in the form of a collector, which `generate_latest` requires."""
+
     found: Iterable[Metric]
 
     def collect(self) -> Iterable[Metric]:
@@ -40,10 +52,10 @@ class _Told(Collector):
 
 
 class Metrics:
-    """The numbers of one application, in a registry of their own.
+    """The metrics of one application. They have their own registry, so several applications can share a process.
 
     Args:
-        hub: its live streams.
+        hub: the application's live streams, whose counters are reported too.
     """
 
     def __init__(self, hub: Hub) -> None:
@@ -67,16 +79,16 @@ class Metrics:
         )
 
     def answered(self, method: str, route: str, status: int, seconds: float) -> None:
-        """One HTTP request was answered."""
+        """Record an HTTP response. `route` is the route's template, such as ``/api/v1/runs/{run_id}``."""
         self._answers.labels(method, route, str(status)).inc()
         self._durations.labels(method, route).observe(seconds)
 
     def tried(self, webhook: str, accepted: bool) -> None:
-        """A webhook was sent a message."""
+        """Count one try to deliver to an outgoing webhook, and whether the endpoint accepted it."""
         self._tries.labels(webhook, "accepted" if accepted else "failed").inc()
 
     def notified(self, channel: str, accepted: bool) -> None:
-        """A person was sent a notification."""
+        """Count one try to notify a person, and whether the channel accepted it."""
         self._notifications.labels(channel, "accepted" if accepted else "failed").inc()
 
     def text(
@@ -84,35 +96,45 @@ class Metrics:
         statistics: Statistics,
         problems: int,
         decisions: DecisionTimes,
-        survey: Survey,
+        health: Survey,
         skipping_since: Mapping[str, int],
         durations: Mapping[tuple[str, str, int], tuple[int, int]],
     ) -> bytes:
-        """Everything in Prometheus's text format."""
-        webhooks, schedules, workers, queues = survey.webhooks, survey.schedules, survey.workers or (), survey.queues
+        """Return all metrics in Prometheus's text format.
+
+        Args:
+            statistics: the counts of runs and requests. Its time is used to compute all ages.
+            problems: the number of problems that make the server unready.
+            decisions: how long people take to answer requests.
+            health: the health snapshot of webhooks, schedules, workers and queues.
+            skipping_since: by schedule name, the time in microseconds since which all its ticks were skipped.
+            durations: the number of ended runs and their total milliseconds, by workflow, status and bucket number.
+        """
+        webhooks, schedules, workers, queues = health.webhooks, health.schedules, health.workers or (), health.queues
         incidents = GaugeMetricFamily(
             "osp_incidents", "What each incident affects, such as its runs.", labels=["kind", "subject", "severity"]
         )
-        for one in find_incidents(survey):
-            incidents.add_metric([one.kind, one.subject, one.severity], max(1, one.count))
+        for incident in find_incidents(health):
+            incidents.add_metric([incident.kind, incident.subject, incident.severity], max(1, incident.count))
         runs = GaugeMetricFamily("osp_runs", "Runs by status.", labels=["status"])
         for status, count in statistics.runs.items():
             runs.add_metric([status], count)
-        ages = GaugeMetricFamily(
+        webhook_ages = GaugeMetricFamily(
             "osp_webhook_oldest_wait_seconds",
             "Age of the oldest event not sent to a webhook.",
             labels=["webhook"],
         )
         for webhook in webhooks:
-            ages.add_metric([webhook.name], _age_s(webhook.oldest_at, statistics.at))
-        waits = GaugeMetricFamily(
+            webhook_ages.add_metric([webhook.name], _age_s(webhook.oldest_at, statistics.at))
+        decision_waits = GaugeMetricFamily(
             "osp_decision_wait_seconds",
             "Median time until people decided, for the newest requests.",
             labels=["workflow", "outcome"],
         )
-        for names, median_s in decisions.waits_s.items():
-            waits.add_metric(names, median_s)
+        for labels, median_s in decisions.waits_s.items():
+            decision_waits.add_metric(labels, median_s)
         wait_s = _age_s(statistics.oldest_request_at, statistics.at)
+        # Each entry is the name, the help text and the value.
         gauges = (
             (
                 "osp_runs_failed_last_day",
@@ -130,76 +152,103 @@ class Metrics:
             ("osp_stream_events_sent", "Events and log lines queued for live streams.", self._hub.sent),
             ("osp_stream_resets", "Live streams that fell too far behind and were restarted.", self._hub.resets),
         )
-        now = [*(GaugeMetricFamily(*one) for one in gauges), *(CounterMetricFamily(*one) for one in counters)]
-        now += _schedule_gauges(schedules, skipping_since, statistics.at) + _worker_gauges(workers, statistics.at)
-        named = [one for one in queues if one.workflow]
-        now += [*_workflow_gauges(named), *_queue_gauges(queues), _duration_histogram(named, durations)]
-        now.append(_limited_steps_gauge(queues))
-        return generate_latest(_Told([runs, ages, waits, incidents, *now, *self._registry.collect()]))
+        families = [
+            *(GaugeMetricFamily(*gauge) for gauge in gauges),
+            *(CounterMetricFamily(*counter) for counter in counters),
+        ]
+        families += _schedule_gauges(schedules, skipping_since, statistics.at) + _worker_gauges(workers, statistics.at)
+        # A paused queue without any workflow has an entry with an empty workflow name.
+        workflow_queues = [queue for queue in queues if queue.workflow]
+        families += [
+            *_workflow_gauges(workflow_queues),
+            *_queue_gauges(queues),
+            _duration_histogram(workflow_queues, durations),
+        ]
+        families.append(_limited_steps_gauge(queues))
+        return generate_latest(
+            _Told([runs, webhook_ages, decision_waits, incidents, *families, *self._registry.collect()])
+        )
 
 
 def _workflow_gauges(queues: Sequence[QueueHealth]) -> Iterable[GaugeMetricFamily]:
-    """Yield gauges with a value for every workflow, also 0: an autoscaler takes a missing one for an error."""
+    """Yield the gauges that aggregate each workflow's queues. The queues of one workflow must be adjacent.
+
+    Every workflow gets a value, even 0, because an autoscaler treats a missing series as an error.
+    """
     gauges: tuple[tuple[str, str, Callable[[list[QueueHealth]], float]], ...] = (
         ("osp_runs_ready", "Runs that wait only for a worker, including due timers and schedules.",
-         lambda own: sum(one.ready for one in own)),
-        ("osp_runs_executing", "Runs that a worker holds.", lambda own: sum(one.executing for one in own)),
+         lambda group: sum(queue.ready for queue in group)),
+        ("osp_runs_executing", "Runs that a worker holds.", lambda group: sum(queue.executing for queue in group)),
         ("osp_ready_oldest_seconds", "Time for which the oldest ready run has waited for a worker.",
-         lambda own: max(one.oldest_wait_ms for one in own) / 1_000),
+         lambda group: max(queue.oldest_wait_ms for queue in group) / 1_000),
         ("osp_workers", "Workers that take runs of a workflow.",
-         lambda own: len({worker for one in own for worker in one.workers})),
+         lambda group: len({worker for queue in group for worker in queue.workers})),
         ("osp_runs_retrying", "Runs that are retrying a step or an attempt.",
-         lambda own: sum(one.retrying.runs for one in own if one.retrying)),
+         lambda group: sum(queue.retrying.runs for queue in group if queue.retrying)),
         ("osp_retrying_oldest_seconds", "Longest time for which a run has been retrying.",
-         lambda own: max(one.retrying.longest_ms if one.retrying else 0 for one in own) / 1_000),
+         lambda group: max(queue.retrying.longest_ms if queue.retrying else 0 for queue in group) / 1_000),
         ("osp_runs_stopped", "Runs that have stopped for attention.",
-         lambda own: sum(one.stopped.runs for one in own if one.stopped)),
+         lambda group: sum(queue.stopped.runs for queue in group if queue.stopped)),
     )  # fmt: skip
-    for name, text, value_of in gauges:
-        family = GaugeMetricFamily(name, text, labels=["workflow"])
-        for workflow, own in groupby(queues, lambda one: one.workflow):
-            family.add_metric([workflow], value_of(list(own)))
+    for name, help_text, value_of in gauges:
+        family = GaugeMetricFamily(name, help_text, labels=["workflow"])
+        for workflow, group in groupby(queues, lambda queue: queue.workflow):
+            family.add_metric([workflow], value_of(list(group)))
         yield family
 
 
 def _queue_gauges(queues: Sequence[QueueHealth]) -> Iterable[GaugeMetricFamily]:
     gauges: tuple[tuple[str, str, Callable[[QueueHealth], float]], ...] = (
-        ("osp_queue_ready", "As osp_runs_ready, by queue.", lambda one: one.ready),
-        ("osp_queue_executing", "As osp_runs_executing, by queue.", lambda one: one.executing),
-        ("osp_queue_oldest_seconds", "As osp_ready_oldest_seconds, by queue.", lambda one: one.oldest_wait_ms / 1_000),
-        ("osp_queue_workers", "As osp_workers, by queue.", lambda one: len(one.workers)),
-        ("osp_queue_limited", "Runs that wait under their limit or that of a step.", lambda one: one.limited),
-        ("osp_queue_paused", "1 if the workflow or the queue is paused.", lambda one: bool(one.pauses)),
+        ("osp_queue_ready", "As osp_runs_ready, by queue.", lambda queue: queue.ready),
+        ("osp_queue_executing", "As osp_runs_executing, by queue.", lambda queue: queue.executing),
+        (
+            "osp_queue_oldest_seconds",
+            "As osp_ready_oldest_seconds, by queue.",
+            lambda queue: queue.oldest_wait_ms / 1_000,
+        ),
+        ("osp_queue_workers", "As osp_workers, by queue.", lambda queue: len(queue.workers)),
+        ("osp_queue_limited", "Runs that wait under their limit or that of a step.", lambda queue: queue.limited),
+        ("osp_queue_paused", "1 if the workflow or the queue is paused.", lambda queue: bool(queue.pauses)),
     )
-    for name, text, value_of in gauges:
-        family = GaugeMetricFamily(name, text, labels=["workflow", "queue"])
-        for one in queues:
-            family.add_metric([one.workflow, one.queue], value_of(one))
+    for name, help_text, value_of in gauges:
+        family = GaugeMetricFamily(name, help_text, labels=["workflow", "queue"])
+        for queue in queues:
+            family.add_metric([queue.workflow, queue.queue], value_of(queue))
         yield family
 
 
 def _limited_steps_gauge(queues: Sequence[QueueHealth]) -> GaugeMetricFamily:
-    """Return a series for each reason of each limit that steps wait for. Keys are unbounded, and so are no label."""
+    """Return the gauge of the steps that wait for a limit, with a series for every reason of each such limit.
+
+    A limit's keys are not a label, because their number is unbounded.
+    """
     family = GaugeMetricFamily("osp_steps_limited", "Steps that wait for a limit.", labels=["limit", "reason"])
-    waiting = [steps for lane in queues for steps in lane.limited_steps]
+    waiting = [steps for queue in queues for steps in queue.limited_steps]
     steps_by_labels = dict.fromkeys(product(sorted({steps.limit for steps in waiting}), get_args(Reason)), 0)
     for steps in waiting:
         steps_by_labels[steps.limit, steps.reason] += steps.steps
-    for labels, number in steps_by_labels.items():
-        family.add_metric(labels, number)
+    for labels, count in steps_by_labels.items():
+        family.add_metric(labels, count)
     return family
 
 
 def _duration_histogram(
     queues: Sequence[QueueHealth], durations: Mapping[tuple[str, str, int], tuple[int, int]]
 ) -> HistogramMetricFamily:
-    """Return series that begin at 0, so that rate() sees the first run, and that outlast the runs which they count."""
-    text, bounds = "Time from the start of a run's first attempt to its end.", DURATION_BOUNDS_S
-    family = HistogramMetricFamily("osp_run_duration_seconds", text, labels=["workflow", "status"])
-    workflows = {one.workflow for one in queues} | {workflow for workflow, _, _ in durations}
+    """Return the histogram of run durations, from the all-time counters in `durations`.
+
+    Every workflow has series that begin at 0, so that Prometheus's ``rate()`` sees its first run. The counts remain
+    after the runs are deleted.
+    """
+    help_text, bounds = "Time from the start of a run's first attempt to its end.", DURATION_BOUNDS_S
+    family = HistogramMetricFamily("osp_run_duration_seconds", help_text, labels=["workflow", "status"])
+    workflows = {queue.workflow for queue in queues} | {workflow for workflow, _, _ in durations}
     for labels in product(sorted(workflows), OUTCOMES):
-        runs, total_ms = zip(*(durations.get((*labels, n + 1), (0, 0)) for n in range(len(bounds))), strict=True)
-        buckets = list(zip(map(floatToGoString, bounds), accumulate(runs), strict=True))
+        # Bucket numbers begin at 1. Prometheus expects cumulative counts, which `accumulate` produces.
+        run_counts, total_ms = zip(
+            *(durations.get((*labels, index + 1), (0, 0)) for index in range(len(bounds))), strict=True
+        )
+        buckets = list(zip(map(floatToGoString, bounds), accumulate(run_counts), strict=True))
         family.add_metric(labels, buckets, sum(total_ms) / 1_000)
     return family
 
@@ -240,6 +289,7 @@ def _worker_gauges(workers: Iterable[WorkerInfo], now: datetime) -> list[GaugeMe
 
 
 def _age_s(since: datetime | None, now: datetime) -> float:
+    """Return the seconds since an instant; 0 if it is None or in the future."""
     return 0.0 if since is None else max(0.0, (now - since).total_seconds())
 
 
@@ -251,18 +301,19 @@ class Measured:
         self._metrics = metrics
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Pass it on, and note how it was answered."""
+        """Forward a request, and record its status and duration when the response starts."""
         if scope["type"] != "http":
             await self._app(scope, receive, send)
             return
-        began = monotonic_s()
+        started_at = monotonic_s()
 
-        async def noted(message: Message) -> None:
+        async def record_and_send(message: Message) -> None:
             if message["type"] == "http.response.start":
-                # The path of the route that answered, with its parameters' names; there may be none.
+                # FastAPI stores the matched route in the scope. Its template keeps the number of series bounded.
                 template: str = getattr(scope.get("route"), "path", "")
-                method = scope["method"] if template else "other"  # anything can be sent as a method
-                self._metrics.answered(method, template or "none", message["status"], monotonic_s() - began)
+                # Without a route, the method can be any text, which must not become a label.
+                method = scope["method"] if template else "other"
+                self._metrics.answered(method, template or "none", message["status"], monotonic_s() - started_at)
             await send(message)
 
-        await self._app(scope, receive, noted)
+        await self._app(scope, receive, record_and_send)

@@ -1,4 +1,8 @@
-"""Reject unknown query parameters on API routes, because a misspelled filter would silently filter nothing."""
+"""Rejects query parameters that would be silently ignored.
+
+FastAPI ignores unknown parameters, so a misspelled filter would filter nothing. The permission dependency in
+`auth/permissions.py` calls `check_query` for API routes.
+"""
 
 from __future__ import annotations
 
@@ -24,21 +28,24 @@ def check_query(request: Request) -> None:
     route = request.scope.get("route")
     if not request.url.query or not isinstance(route, APIRoute):
         return
-    known = set(_parameters(route.dependant))
-    unknown = [name for name in dict.fromkeys(request.query_params) if name not in known]
-    if unknown:
-        advice = f"use {', '.join(sorted(known))}" if known else "this path has none"
-        problems = [(f"$.{name[:_MAX_NAME_CHARACTERS]}", f"is not a known parameter; {advice}") for name in unknown]
+    declared_names = set(_parameters(route.dependant))
+    unknown_names = [name for name in dict.fromkeys(request.query_params) if name not in declared_names]
+    if unknown_names:
+        advice = f"use {', '.join(sorted(declared_names))}" if declared_names else "this path has none"
+        problems = [
+            (f"$.{name[:_MAX_NAME_CHARACTERS]}", f"is not a known parameter; {advice}") for name in unknown_names
+        ]
         raise InvalidValueError("query of the request", shorten_problems(problems))
 
 
 def check_one_workflow(query: QueryParams) -> None:
-    """Reject a filter with several workflows, of which only the last would count."""
+    """Reject a query that names several workflows, because only the last would be used."""
     if len(set(query.getlist("workflow"))) > 1:
         raise InvalidOptionError("workflow", "takes one name; ask once for each")
 
 
 def _parameters(dependant: Dependant) -> Iterator[str]:
+    """Yield the query parameter names of a route and all its dependencies, from FastAPI's dependency tree."""
     yield from (field.alias for field in dependant.query_params)
-    for inner in dependant.dependencies:
-        yield from _parameters(inner)
+    for dependency in dependant.dependencies:
+        yield from _parameters(dependency)

@@ -1,4 +1,8 @@
-"""Which requests to ``/webhooks/`` are expected. The middleware asks before it reads a large body."""
+"""Checks whether a path under ``/webhooks/`` is a real endpoint of this server.
+
+An endpoint is either a *receiver*, which an operator has registered under a name, or a *callback URL*, which a step has
+created and which carries a token. `http/middleware.py` accepts a large body only for these.
+"""
 
 from __future__ import annotations
 
@@ -13,13 +17,16 @@ if TYPE_CHECKING:
 
 
 async def is_callback_token(services: Services, key: str, name: str, token: str) -> bool:
-    """Return whether a step has created the callback URL with this token."""
+    """Return whether a token is the valid one for the callback URL with this message key and name.
+
+    Tokens are not stored, but derived from the server's secret, the key and the name.
+    """
     secret = await services.settings.get(SECRET_SETTING)
     return secret is not None and hmac.compare_digest(token.encode(), token_of(secret, key, name).encode())
 
 
 async def is_expected(services: Services, path: str, token: str) -> bool:
-    """Return whether a path is that of a receiver, or of a callback URL with its token."""
+    """Return whether a path belongs to an existing receiver, or to a callback URL for which `token` is valid."""
     match path.split("/"):
         case ["", "webhooks", "runs", key, name]:
             return await is_callback_token(services, key, name, token)

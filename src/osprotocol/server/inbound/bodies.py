@@ -1,4 +1,8 @@
-"""Reads the body of an incoming webhook, JSON or a form, as a JSON value."""
+"""Converts the body of an incoming webhook to a JSON value, whether it is JSON, a URL-encoded form or multipart.
+
+Senders often declare the wrong content type or charset, so the content takes precedence over the header. A form becomes
+an object of its fields. `routes/receivers.py` calls `read_body`.
+"""
 
 from __future__ import annotations
 
@@ -20,35 +24,37 @@ from osprotocol.errors import InvalidValueError
 _FORM: Final = "application/x-www-form-urlencoded"
 _MULTIPART: Final = "multipart/form-data"
 _CHARSET_FIELDS: Final = (b"_charset_", b"charset")
-"""In which HTML and PayPal name the encoding of a form."""
+"""The form fields in which HTML and PayPal name the form's encoding."""
 _LONE_PERCENT: Final = re.compile(rb"%(?![0-9A-Fa-f]{2})")
+"""Matches a percent sign that does not begin an escape, and so stands for itself."""
 
 
 def read_body(body: bytes, content_type: str) -> Any:
-    """Return the value of a body; None for an empty one. Valid JSON is JSON under any content type.
+    """Return the value of a body; None if it is empty. Valid JSON is read as JSON under any content type.
 
     Raises:
-        InvalidValueError: it is neither JSON nor a form of its content type.
+        InvalidValueError: the body is neither JSON nor the kind of form that its content type names.
     """
     if not body:
         return None
+    # The email package parses the header's parameters, such as the charset and the boundary.
     header = Message()
     header["Content-Type"] = content_type
-    kind, charset = header.get_content_type(), header.get_content_charset()
-    if kind == _MULTIPART and b"--" + (header.get_boundary() or "").encode() in body and header.get_boundary():
+    media_type, charset = header.get_content_type(), header.get_content_charset()
+    if media_type == _MULTIPART and b"--" + (header.get_boundary() or "").encode() in body and header.get_boundary():
         return _form(_multipart_fields(body, content_type))
     body = body.removeprefix(BOM_UTF8)
     try:
         return parse(_json_text(body, charset), "body")
     except InvalidValueError:
-        # curl calls every body a form, so broken JSON must not become the name of a field.
-        if kind != _FORM or b"=" not in body or body.lstrip().startswith((b"{", b"[", b'"')):
+        # curl labels every body as a form by default, so broken JSON must not become the name of a field.
+        if media_type != _FORM or b"=" not in body or body.lstrip().startswith((b"{", b"[", b'"')):
             raise
     return _form(_urlencoded_fields(body, charset))
 
 
 def _json_text(body: bytes, charset: str | None) -> str:
-    """JSON is Unicode, and some senders name another charset all the same. It counts only if it is needed."""
+    """Decode a body as UTF-8, 16 or 32, as JSON requires. Use the declared charset only if that fails."""
     try:
         return body.decode(json.detect_encoding(body))
     except UnicodeError:
@@ -56,6 +62,11 @@ def _json_text(body: bytes, charset: str | None) -> str:
 
 
 def _text(data: bytes, charset: str | None) -> str:
+    """Decode bytes in a charset; None means UTF-8.
+
+    Raises:
+        InvalidValueError: the charset is unknown, or the bytes are not valid in it.
+    """
     name = charset or "utf-8"
     try:
         return data.decode(name)
@@ -65,7 +76,8 @@ def _text(data: bytes, charset: str | None) -> str:
 
 
 def _urlencoded_fields(body: bytes, charset: str | None) -> Iterable[tuple[str, Any]]:
-    pairs = (one.partition(b"=") for one in body.rstrip(b"\r\n").replace(b"+", b" ").split(b"&") if one)
+    """Return the names and values of a URL-encoded form. Without a `charset`, a field of the form may name one."""
+    pairs = (pair.partition(b"=") for pair in body.rstrip(b"\r\n").replace(b"+", b" ").split(b"&") if pair)
     fields = [(_unquote(name), _unquote(value)) for name, _, value in pairs]
     if charset is None:
         charset = next((_known_charset(value) for name, value in fields if name in _CHARSET_FIELDS), None)
@@ -73,7 +85,11 @@ def _urlencoded_fields(body: bytes, charset: str | None) -> Iterable[tuple[str, 
 
 
 def _unquote(data: bytes) -> bytes:
-    """As `unquote_to_bytes`, which takes seconds for 25 MB. Quoted-printable has the same escapes, with ``=``."""
+    """Decode percent escapes like `unquote_to_bytes`, which would take seconds for 25 MB.
+
+    Quoted-printable has the same escapes with ``=`` instead of ``%``, and its decoder is written in C. So this escapes
+    each literal ``%`` and ``=``, and then swaps the escape character.
+    """
     return binascii.a2b_qp(_LONE_PERCENT.sub(b"%25", data).replace(b"=", b"%3D").replace(b"%", b"="))
 
 
@@ -90,21 +106,29 @@ def _multipart_fields(body: bytes, content_type: str) -> Iterable[tuple[str, Any
     if message.defects:
         raise InvalidValueError("body", (("$", f"is not a complete {_MULTIPART} form"),))
     for part in message.iter_parts():
-        name, data = part.get_param("name", header="content-disposition"), part.get_payload(decode=True)
-        if not isinstance(name, str) or not isinstance(data, bytes):
+        name, content = part.get_param("name", header="content-disposition"), part.get_payload(decode=True)
+        if not isinstance(name, str) or not isinstance(content, bytes):
             raise InvalidValueError("body", (("$", "has a part that is not a named field"),))
-        if (file := part.get_filename()) is None:
-            yield name, _text(data, part.get_content_charset())
+        if (filename := part.get_filename()) is None:
+            yield name, _text(content, part.get_content_charset())
         else:
-            yield name, {"name": file, "type": part.get_content_type(), "base64": base64.b64encode(data).decode()}
+            yield (
+                name,
+                {"name": filename, "type": part.get_content_type(), "base64": base64.b64encode(content).decode()},
+            )
 
 
 def _form(fields: Iterable[tuple[str, Any]]) -> Any:
-    """A repeated field, or one whose name ends with ``[]``, is a list. GitHub and Slack wrap JSON in ``payload``."""
+    """Return a form's fields as a dict. A repeated field, or a field whose name ends with ``[]``, becomes a list.
+
+    If the only field is ``payload`` and holds JSON, as GitHub and Slack send it, return that JSON's value instead.
+    """
     values_by_name: dict[str, list[Any]] = {}
     for name, value in fields:
         values_by_name.setdefault(name, []).append(value)
-    form = {name: all if len(all) > 1 or name.endswith("[]") else all[0] for name, all in values_by_name.items()}
+    form = {
+        name: values if len(values) > 1 or name.endswith("[]") else values[0] for name, values in values_by_name.items()
+    }
     payload = form.get("payload")
     text = payload.removeprefix(BYTE_ORDER_MARK) if isinstance(payload, str) else ""
     if len(form) == 1 and text.lstrip().startswith(("{", "[")):

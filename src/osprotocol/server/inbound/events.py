@@ -1,4 +1,8 @@
-"""What an incoming webhook says of itself: the name of its event, its id, and whether it only tests the URL."""
+"""Knows the conventions of the services that send webhooks, such as GitHub, Stripe, Slack and Twilio.
+
+It extracts an event's name and id, answers *handshakes* (requests that only test the URL), and builds the
+acknowledgement that each sender expects. `routes/receivers.py` calls these functions with the parsed body as `value`.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,9 @@ from osprotocol.protocol._wire import Wire
 _NAME_HEADERS: Final = ("x-github-event", "x-gitlab-event", "x-event-key", "x-shopify-topic", "ce-type")
 _ID_HEADERS: Final = ("webhook-id", "svix-id", "x-github-delivery", "i-twilio-idempotency-token", "idempotency-key")
 _PINGS: Final = (("x-github-event", "ping"), ("x-event-key", "diagnostics:ping"))
+"""The pairs of header and value with which GitHub and Bitbucket mark a handshake."""
 _EMPTY_TWIML: Final = '<?xml version="1.0" encoding="UTF-8"?><Response/>'
+"""A response in Twilio's markup language that tells Twilio to do nothing."""
 
 
 class Received(Wire):
@@ -31,30 +37,31 @@ class Skipped(Received):
 
 def event_name(headers: Mapping[str, str], value: Any) -> str | None:
     """Return the name of the event, from a header or from the ``type`` in the body; None if it has none."""
-    named = (*map(headers.get, _NAME_HEADERS), value.get("type") if isinstance(value, dict) else None)
-    return next((one for one in named if _is_short_text(one)), None)
+    candidates = (*map(headers.get, _NAME_HEADERS), value.get("type") if isinstance(value, dict) else None)
+    return next((candidate for candidate in candidates if _is_short_text(candidate)), None)
 
 
 def event_id(headers: Mapping[str, str], value: Any) -> str | None:
-    """Return the id that every repeat of the event has; None if the sender names none.
+    """Return the id that stays the same when a sender delivers an event again; None if the sender provides none.
 
-    A plain ``id`` in the body is not one: it is often that of a job, and the same in all its events.
+    A plain ``id`` in the body does not count, because it often identifies a job and is the same in all its events.
     """
-    named = [*map(headers.get, _ID_HEADERS)]
+    candidates = [*map(headers.get, _ID_HEADERS)]
     match value:
         case {"object": "event", "id": id} | {"type": "event_callback", "event_id": id}:  # Stripe, Slack
-            named.append(id)
+            candidates.append(id)
         case _:
             pass
-    return next((one for one in named if _is_short_text(one)), None)
+    return next((candidate for candidate in candidates if _is_short_text(candidate)), None)
 
 
 def _is_short_text(value: object) -> bool:
+    """Return whether a value is non-empty printable text that fits in a run's label."""
     return isinstance(value, str) and 0 < len(value) <= limits.LABEL_VALUE_CHARACTERS and value.isprintable()
 
 
 def handshake_response(request: Request, value: Any) -> Response | None:
-    """Return what a sender expects if it only tests the URL; None for an event."""
+    """Return the response that a sender expects when it only tests the URL; None if the request is a real event."""
     headers = request.headers
     if "validationToken" in request.query_params:  # Microsoft Graph
         return PlainTextResponse(request.query_params["validationToken"])
@@ -72,7 +79,10 @@ def handshake_response(request: Request, value: Any) -> Response | None:
 
 
 def acknowledgement(request: Request, received: Received) -> Response:
-    """Return the response to an event. Twilio executes its body, and Slack shows it to the person."""
+    """Return the response that confirms an event, which is normally `received` as JSON.
+
+    Twilio executes the response's body and Slack shows it to the user, so these two get an empty one.
+    """
     if "x-twilio-signature" in request.headers:
         return Response(_EMPTY_TWIML, media_type="text/xml")
     return Response() if "x-slack-signature" in request.headers else JSONResponse(received.model_dump())

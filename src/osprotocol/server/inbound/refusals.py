@@ -1,4 +1,8 @@
-"""Counts the webhooks that receivers refuse. However many arrive, that is a write a second and a log line an hour."""
+"""Counts the incoming webhooks that the server rejects, so that ``osp doctor`` can report a misconfigured sender.
+
+Rejections are counted per *receiver*, which is a named endpoint at ``/webhooks/NAME``. Anyone can cause them, so
+however many arrive, they cost at most one database write per second and one log line per receiver and hour.
+"""
 
 from __future__ import annotations
 
@@ -23,35 +27,42 @@ _REASON_BY_STATUS: Final = {
     413: "the body is too large",
 }
 _UNAVAILABLE: Final = 503
-"""The sender tries again, and the database may be unable to count."""
+"""The one error status that is not counted: the sender will retry, and the database may be down."""
 
 _log = logging.getLogger("osprotocol.server")
 
 
 class CountedRefusals:
-    """ASGI middleware. It wraps the other middleware, which also refuses requests. It stores nothing of a request."""
+    """ASGI middleware that counts the error responses of receivers. It stores no part of a request.
+
+    It wraps `SecurityMiddleware`, so that it also sees the rejections of that middleware.
+    """
 
     def __init__(self, app: ASGIApp, services: Services) -> None:
         self._app, self._services = app, services
         self._unwritten: list[Tally] = []
+        """The counts since the last write. Whenever there are any, a call of `_write` is scheduled."""
         self._logged_at: dict[str, int] = {}
+        """When each receiver's last warning was logged, in microseconds, by the receiver's name."""
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Forward a request, and count it if it was for a receiver and got an error."""
-        folder, _, name = scope.get("path", "").rpartition("/")
-        if folder != "/webhooks" or scope.get("method") != "POST":
+        parent_path, _, name = scope.get("path", "").rpartition("/")
+        if parent_path != "/webhooks" or scope.get("method") != "POST":
             await self._app(scope, receive, send)
             return
 
-        async def counted(message: Message) -> None:
+        async def count_and_send(message: Message) -> None:
             if (status := message.get("status", 0)) >= 400 and status != _UNAVAILABLE:
-                with suppress(ReceiverNotFoundError, EngineError):  # the sender still gets its answer
+                # Count only for receivers that exist. If the lookup fails, the sender still gets its response.
+                with suppress(ReceiverNotFoundError, EngineError):
                     self._count((await self._services.receivers.find(name)).name, status)
             await send(message)
 
-        await self._app(scope, receive, counted)
+        await self._app(scope, receive, count_and_send)
 
     def _count(self, name: str, status: int) -> None:
+        """Count one rejection for a receiver, and log a warning unless the receiver had one in the last hour."""
         clock, now = self._services.clock, self._services.clock.now()
         reason = f"status {status}: " + _REASON_BY_STATUS.get(status, "the sender's log has the response")
         if now - self._logged_at.get(name, 0) >= QUIET_US:
@@ -59,6 +70,7 @@ class CountedRefusals:
             _log.warning("receiver %s refused a delivery with %s. 'osp doctor' counts further ones", name, reason)
         if not self._unwritten:
             clock.call_at(now + US_PER_S, self._write)
+        # A new tally counts one occurrence, whose first and last time are both now.
         self._unwritten = merge_tallies([*self._unwritten, Tally("refused", name, now, now, reason=reason)])
 
     def _write(self) -> None:

@@ -1,1 +1,1 @@
-"""Requests that the server sends to user-supplied URLs: webhooks and Web Push. Also what all its calls share."""
+"""The server's outgoing HTTP requests: webhooks and Web Push, and the proxy setting for all its calls."""

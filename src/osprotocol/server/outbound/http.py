@@ -1,4 +1,11 @@
-"""`Poster`: an HTTP client for user-supplied URLs that does not connect to forbidden addresses."""
+"""An HTTP client for user-supplied URLs that does not connect to forbidden addresses.
+
+The URL of a webhook or a push service could point at the server's own network (server-side request forgery). So
+`Poster` resolves each host name itself, and connects only to addresses that `may_call` allows. Through a proxy, which
+resolves the name again, it can only check in advance. `webhooks.py` and `push.py` use it.
+
+Throughout this file, `private` says whether private and loopback addresses are allowed.
+"""
 
 from __future__ import annotations
 
@@ -22,15 +29,16 @@ from osprotocol.server.outbound.proxy import OutgoingProxy, proxy_for
 
 _RESPONSE_TIMEOUT_S: Final = 15.0
 _CONNECT_TIMEOUT_S: Final = 5.0
-"""For each address that a host name resolves to."""
+"""The timeout for connecting to each of the addresses that a host name resolves to."""
 _MAX_BODY_BYTES: Final = 65_536
-"""Of a response body; a longer one closes the connection."""
+"""How much of a response body is read. After a longer body, the connection is closed instead of reused."""
 _NOT_FOUND: Final = 404
 _GONE: Final = 410
 _LOOKUP_TIMEOUT_S: Final = 3.0
-"""Behind a proxy, where the name server may not answer for public names at all."""
+"""The timeout of a DNS lookup behind a proxy, where the name server may not answer for public names at all."""
 _INTERNAL_DOMAINS: Final = (".internal", ".local", ".localhost", ".localdomain", ".home.arpa")
 _NAT64: Final = ipaddress.ip_network("64:ff9b::/96")
+"""In this IPv6 network and the next, the last 32 bits of an address are an IPv4 address."""
 _IPV4_COMPATIBLE: Final = ipaddress.ip_network("::/96")
 _FAILURES: Final = (
     httpcore2.NetworkError,
@@ -40,6 +48,7 @@ _FAILURES: Final = (
     OSError,
     UnicodeError,  # a host name that is invalid in DNS
 )
+"""The exceptions that mean a failed delivery, as opposed to a bug."""
 
 IpAddress = ipaddress.IPv4Address | ipaddress.IPv6Address
 
@@ -49,13 +58,16 @@ class ForbiddenAddressError(httpcore2.ConnectError):
 
 
 class Poster:
-    """Posts without following redirects. It ignores the proxy of the environment, which would bypass the address check.
+    """Sends POST requests to user-supplied URLs, without following redirects. Call `close` when done.
+
+    It ignores the proxy settings of the environment, which would bypass the address check.
 
     Args:
-        private: whether private and loopback addresses may be called. Link-local ones never may: clouds serve
-            credentials there.
-        proxy: the one that the operator has named.
-        is_for_push: whether it calls push services. Their 404 is final like a 410, and advice for webhooks is omitted.
+        private: whether private and loopback addresses may be called. Link-local addresses never may, because clouds
+            serve credentials there.
+        proxy: the proxy that the operator has configured; None to connect directly.
+        is_for_push: whether the URLs belong to push services. Their 404 is final like a 410, and error texts omit the
+            advice that applies only to webhooks.
     """
 
     def __init__(self, *, private: bool, proxy: OutgoingProxy | None = None, is_for_push: bool = False) -> None:
@@ -71,7 +83,11 @@ class Poster:
         self._proxy_pool = None if proxy is None else new_pool(proxy=_core_proxy(proxy))
 
     async def post(self, url: str, headers: Mapping[str, str], body: bytes) -> SendResult:
-        """Post once and return the result. Only the response's status and ``Retry-After`` are used."""
+        """Post once, and return the result. A network failure or a forbidden address is a result, not an exception.
+
+        Only the response's status and its ``Retry-After`` header are used.
+        """
+        # `via` is the phrase that error texts add for a proxy. It is empty exactly if the connection is direct.
         pool, via = self._pool, ""
         if self._proxy is not None and self._proxy_pool is not None and proxy_for(self._proxy, url):
             pool, via = self._proxy_pool, f" through the proxy {self._proxy.name}"
@@ -89,24 +105,28 @@ class Poster:
             async with (
                 asyncio.timeout(_RESPONSE_TIMEOUT_S),
                 pool.stream("POST", target, headers=raw_headers, content=body) as response,
-                aclosing(response.aiter_stream()) as parts,
+                aclosing(response.aiter_stream()) as chunks,
             ):
-                await _drain(parts)
-            answered = {name.decode("latin-1"): value.decode("latin-1") for name, value in response.headers}
-            # In a tunnel, the answer is the endpoint's own. Else it may be the proxy's.
-            source = via if parsed.scheme == "http" else ""
-            return self._result_of(response.status, retry_after_us(answered, SystemClock().now()) or 0, source)
+                await _drain(chunks)
+            response_headers = {name.decode("latin-1"): value.decode("latin-1") for name, value in response.headers}
+            # HTTPS is tunneled, so the response is the endpoint's own. With plain HTTP, it may be the proxy's.
+            response_via = via if parsed.scheme == "http" else ""
+            return self._result_of(
+                response.status, retry_after_us(response_headers, SystemClock().now()) or 0, response_via
+            )
         except (TimeoutError, httpcore2.TimeoutException):
             return SendResult(f"no answer within {_RESPONSE_TIMEOUT_S:g} s{via}")
         except ForbiddenAddressError as error:
             advice = "" if self._private else self._advice("to allow it, run 'osp webhook add' with --private")
             return SendResult(f"{error}{advice}")
-        except httpcore2.ProxyError as error:  # the rest of its text is the proxy's
+        except httpcore2.ProxyError as error:
+            # Report only the status code. The rest of the error's text comes from the proxy.
             return SendResult(f"no connection{via}, which answered {str(error)[:3]}")
         except _FAILURES as error:
             return SendResult(f"no answer{via} ({str(error) or type(error).__name__})")
 
     def _result_of(self, status: int, wait_us: int, via: str) -> SendResult:
+        """Return the result for a response's status. `via` is not empty if the response may come from a proxy."""
         if 200 <= status < 300:
             return SendResult()
         is_not_found = status == _NOT_FOUND and not via  # a proxy's 404 says nothing about the endpoint
@@ -115,6 +135,7 @@ class Poster:
         return SendResult(f"answered {status}{via}{note}", is_gone=is_gone, wait_us=wait_us)
 
     def _advice(self, text: str) -> str:
+        """Return advice as a suffix for a webhook's error text; "" for a push service."""
         return "" if self._is_for_push else f"; {text}"
 
     async def close(self) -> None:
@@ -125,6 +146,7 @@ class Poster:
 
 
 def _core_proxy(proxy: OutgoingProxy) -> httpcore2.Proxy:
+    """Convert the proxy setting to httpcore2's form, which takes the credentials separately from the URL."""
     parts = urlsplit(proxy.url)
     auth = (unquote_to_bytes(parts.username), unquote_to_bytes(parts.password or "")) if parts.username else None
     return httpcore2.Proxy(f"http://{proxy.name}", auth=auth)
@@ -140,10 +162,13 @@ async def _drain(body: AsyncIterable[bytes]) -> None:
 
 
 async def _check_for_proxy(host: str, private: bool) -> None:
-    """Check a host as far as this machine can. The proxy resolves it again, and may use any of its addresses.
+    """Check a host before it is called through the proxy, as far as the local DNS allows.
+
+    The proxy resolves the name again and may use any of its addresses, so all of them must be allowed. A name that does
+    not resolve here is judged by its spelling.
 
     Raises:
-        ForbiddenAddressError: one of its addresses may not be called, or it has none here and its name is internal.
+        ForbiddenAddressError: an address may not be called, or the name does not resolve and looks internal or numeric.
     """
     try:
         async with asyncio.timeout(_LOOKUP_TIMEOUT_S):
@@ -155,18 +180,24 @@ async def _check_for_proxy(host: str, private: bool) -> None:
             raise ForbiddenAddressError(f"{host} is at {address}, which is not a public address")
     name = host.rstrip(".")
     is_internal = "." not in name or name.endswith(_INTERNAL_DOMAINS)
-    is_number = name.rpartition(".")[2][:1].isdigit()  # no top-level domain is; the proxy might read it as an address
+    # No top-level domain begins with a digit, so the proxy might read such a name as an IP address.
+    is_number = name.rpartition(".")[2][:1].isdigit()
     if not addresses and (is_number or (is_internal and not private)):
         raise ForbiddenAddressError(f"{host} is not a public name")
 
 
 async def _resolve(host: str, port: int) -> list[str]:
-    found = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
-    return list(dict.fromkeys(str(one[4][0]) for one in found))
+    """Return the distinct IP addresses of a host, in the resolver's order."""
+    address_infos = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
+    # Item 4 of each entry is the socket address, which begins with the IP address.
+    return list(dict.fromkeys(str(info[4][0]) for info in address_infos))
 
 
 class _CheckedBackend(httpcore2.AsyncNetworkBackend):
-    """Resolves host names itself, and connects to exactly the addresses that it has checked."""
+    """The network backend through which httpcore2 opens direct connections, restricted to allowed addresses.
+
+    It connects to the very addresses that it has checked, so a second DNS lookup cannot return a different one.
+    """
 
     def __init__(self, private: bool) -> None:
         self._private = private
@@ -181,9 +212,10 @@ class _CheckedBackend(httpcore2.AsyncNetworkBackend):
         socket_options: Iterable[Any] | None = None,
     ) -> httpcore2.AsyncNetworkStream:
         addresses = await _resolve(host, port)
-        allowed = [one for one in addresses if may_call(one, private=self._private)]
+        allowed = [candidate for candidate in addresses if may_call(candidate, private=self._private)]
         if not allowed:
             raise ForbiddenAddressError(f"{host} is at {addresses[0]}, which is not a public address")
+        # Try the addresses in order. Only the last one's failure is raised.
         for address in allowed[:-1]:
             try:
                 return await self._inner.connect_tcp(address, port, _CONNECT_TIMEOUT_S, local_address, socket_options)
@@ -196,20 +228,23 @@ class _CheckedBackend(httpcore2.AsyncNetworkBackend):
 
 
 def may_call(address: str, *, private: bool) -> bool:
-    """Return whether a user-supplied URL may lead to an address."""
-    return all(_is_allowed(one, private) for one in _with_embedded(ipaddress.ip_address(address)))
+    """Return whether the server may connect to an IP address on behalf of a user-supplied URL."""
+    return all(_is_allowed(candidate, private) for candidate in _with_embedded(ipaddress.ip_address(address)))
 
 
 def _with_embedded(address: IpAddress) -> list[IpAddress]:
-    """Return the addresses to check, including an embedded one: some networks carry IPv4 in IPv6."""
+    """Return the addresses to check for an address, including any IPv4 address that is embedded in an IPv6 address.
+
+    For example, NAT64 routes ``64:ff9b::a00:1`` to ``10.0.0.1``. 6to4 and Teredo embed addresses too.
+    """
     if isinstance(address, ipaddress.IPv4Address):
         return [address]
     if address.ipv4_mapped is not None:
         return [address.ipv4_mapped]
-    inner = [address.sixtofour, *(address.teredo or ())]
+    embedded = [address.sixtofour, *(address.teredo or ())]
     if address in _NAT64 or address in _IPV4_COMPATIBLE:
-        inner.append(ipaddress.IPv4Address(int(address) & 0xFFFFFFFF))
-    return [address, *(one for one in inner if one is not None)]
+        embedded.append(ipaddress.IPv4Address(int(address) & 0xFFFFFFFF))
+    return [address, *(ipv4 for ipv4 in embedded if ipv4 is not None)]
 
 
 def _is_allowed(address: IpAddress, private: bool) -> bool:

@@ -1,4 +1,7 @@
-"""`OutgoingProxy`: the HTTP proxy through which the server calls other systems."""
+"""The operator's ``--outgoing-proxy`` setting, and the rule for which URLs go through that proxy.
+
+The server's calls to other systems, such as webhooks, Slack and single sign-on, each ask `proxy_for`.
+"""
 
 from __future__ import annotations
 
@@ -12,14 +15,14 @@ from osprotocol.errors import InvalidOptionError
 
 @dataclass(frozen=True, slots=True)
 class OutgoingProxy:
-    """A forward proxy that the operator names.
+    """A forward HTTP proxy that the operator has configured.
 
     Attributes:
         url: ``http://[USER:PASSWORD@]HOST:PORT``.
-        exceptions: as in ``NO_PROXY``: the domains, addresses and networks that are called directly.
+        exceptions: the domains, addresses and networks that are called directly, in the format of ``NO_PROXY``.
 
     Raises:
-        InvalidOptionError: the URL is not valid. The error does not repeat it.
+        InvalidOptionError: the URL is not valid. The error does not quote the URL, which may contain a password.
     """
 
     url: str = field(repr=False)
@@ -38,7 +41,7 @@ class OutgoingProxy:
 
     @property
     def name(self) -> str:
-        """Its host and port, without the password."""
+        """The proxy's host and port, without the credentials."""
         return urlsplit(self.url).netloc.rpartition("@")[2]
 
 
@@ -50,15 +53,19 @@ def proxy_for(proxy: OutgoingProxy | None, url: str) -> str | None:
         parts = urlsplit(url)
         host, port = (parts.hostname or "").rstrip("."), parts.port or (80 if parts.scheme == "http" else 443)
     except ValueError:
-        return proxy.url  # the client reports what is wrong with it
+        return proxy.url  # The HTTP client will report the invalid URL.
     if is_loopback(host) and not is_loopback(urlsplit(proxy.url).hostname or ""):
-        return None  # the proxy would call its own machine
+        return None  # A remote proxy would connect to its own machine.
     entries = proxy.exceptions.lower().replace(",", " ").split()
     return None if any(_covers(entry, host, port) for entry in entries) else proxy.url
 
 
 def _covers(entry: str, host: str, port: int) -> bool:
-    """Return whether an entry of ``NO_PROXY`` applies to a host."""
+    """Return whether an entry of ``NO_PROXY`` applies to a host.
+
+    An entry is an IP address or network, ``*`` for all hosts, or a domain with an optional port. A domain includes its
+    subdomains.
+    """
     try:
         return ipaddress.ip_address(host) in ipaddress.ip_network(entry.strip("[]"), strict=False)
     except ValueError:

@@ -29,8 +29,10 @@ from osprotocol.server.outbound.proxy import OutgoingProxy
 
 _MAX_TEXT_CHARACTERS: Final = 500
 _RECORD_BYTES: Final = 4_096
+"""The record size in the header of an encrypted message. Each message is sent as a single record."""
 _SALT_BYTES: Final = 16
 _SECRET_BYTES: Final = 16
+"""The length of a subscription's authentication secret."""
 _TTL_S: Final = 24 * 3_600
 """How long a push service keeps a message for a phone that is off."""
 _SIGNATURE_LIFETIME_S: Final = 12 * 3_600
@@ -46,8 +48,12 @@ def public_key(secret: str) -> str:
 def check_keys(key: str, auth: str) -> None:
     """Validate the keys of a browser's push subscription.
 
+    Args:
+        key: the browser's public key (``p256dh``), in URL-safe base64.
+        auth: the browser's authentication secret, in URL-safe base64.
+
     Raises:
-        InvalidOptionError: one of them is not valid.
+        InvalidOptionError: either is not valid.
     """
     try:
         ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), _decode(key))
@@ -73,13 +79,13 @@ async def push(
 
     Args:
         device: the recipient.
-        text: one line.
+        text: the notification's single line of text.
         link: a path on the server, or a URL below its address.
         secret: the server's secret, as passed to `public_key`.
         address: the server's URL.
         now: microseconds since 1970.
         private: whether the push service may be in the server's private network.
-        proxy: through which to call it.
+        proxy: the proxy through which to call the push service, if any.
 
     Returns:
         The result. If `is_gone`, the browser has unsubscribed: remove the device.
@@ -101,14 +107,25 @@ async def push(
         await poster.close()
 
 
-def seal(text: bytes, key: str, auth: str, ours: ec.EllipticCurvePrivateKey, salt: bytes) -> bytes:
-    """Encrypt a message for a browser. The key `ours` and the salt must be used only once."""
-    theirs = _decode(key)
-    shared = ours.exchange(ec.ECDH(), ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), theirs))
-    secret = _hkdf(_decode(auth), shared, b"WebPush: info\0" + theirs + _point(ours), 32)
-    content_key = _hkdf(salt, secret, b"Content-Encoding: aes128gcm\0", 16)
-    nonce = _hkdf(salt, secret, b"Content-Encoding: nonce\0", 12)
-    header = salt + _RECORD_BYTES.to_bytes(4, "big") + bytes((len(_point(ours)),)) + _point(ours)
+def seal(text: bytes, key: str, auth: str, ephemeral_key: ec.EllipticCurvePrivateKey, salt: bytes) -> bytes:
+    """Encrypt a message for a browser as RFC 8291 specifies, and return the body to post.
+
+    Args:
+        text: the message.
+        key: the browser's public key, in URL-safe base64.
+        auth: the browser's authentication secret, in URL-safe base64.
+        ephemeral_key: a new private key, which must be used only once.
+        salt: random bytes, which must be used only once.
+    """
+    browser_key = _decode(key)
+    shared_secret = ephemeral_key.exchange(
+        ec.ECDH(), ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), browser_key)
+    )
+    key_material = _hkdf(_decode(auth), shared_secret, b"WebPush: info\0" + browser_key + _point(ephemeral_key), 32)
+    content_key = _hkdf(salt, key_material, b"Content-Encoding: aes128gcm\0", 16)
+    nonce = _hkdf(salt, key_material, b"Content-Encoding: nonce\0", 12)
+    header = salt + _RECORD_BYTES.to_bytes(4, "big") + bytes((len(_point(ephemeral_key)),)) + _point(ephemeral_key)
+    # The byte 2 is the padding delimiter that marks the last record.
     return header + AESGCM(content_key).encrypt(nonce, text + b"\2", None)
 
 
@@ -116,25 +133,31 @@ def _hkdf(salt: bytes, secret: bytes, info: bytes, length: int) -> bytes:
     return HKDF(hashes.SHA256(), length, salt, info).derive(secret)
 
 
-def _vapid_header(key: ec.EllipticCurvePrivateKey, endpoint: str, address: str, now: int) -> str:
-    """Return the VAPID header, which identifies the sender. Apple rejects a contact that is not an https URL."""
+def _vapid_header(key: ec.EllipticCurvePrivateKey, endpoint: str, address: str, now_s: int) -> str:
+    """Return the Authorization header that identifies this server to a push service: a signed JWT (VAPID, RFC 8292).
+
+    `address` is the server's URL, which serves as the contact. Apple rejects a contact that is not an https URL.
+    """
     audience, contact = urlsplit(endpoint), urlsplit(address)
     claims = {
         "aud": f"{audience.scheme}://{audience.netloc}",
-        "exp": now + _SIGNATURE_LIFETIME_S,
+        "exp": now_s + _SIGNATURE_LIFETIME_S,
         "sub": f"https://{contact.netloc}",
     }
     token = ".".join(_encode(json.dumps(part).encode()) for part in ({"typ": "JWT", "alg": "ES256"}, claims))
+    # The library returns a DER signature, but a JWT needs its two numbers as 32 bytes each.
     r, s = decode_dss_signature(key.sign(token.encode(), ec.ECDSA(hashes.SHA256())))
     return f"vapid t={token}.{_encode(r.to_bytes(32, 'big') + s.to_bytes(32, 'big'))}, k={_encode(_point(key))}"
 
 
 def _server_key(secret: str) -> ec.EllipticCurvePrivateKey:
+    """Derive the server's signing key from its secret, so that the key is always the same and need not be stored."""
     number = int.from_bytes(_hkdf(b"", secret.encode(), b"osprotocol web push", 40), "big")
     return ec.derive_private_key(number % (_CURVE_ORDER - 1) + 1, ec.SECP256R1())
 
 
 def _point(key: ec.EllipticCurvePrivateKey) -> bytes:
+    """Return the public half of a key as an uncompressed curve point, the form that Web Push uses."""
     return key.public_key().public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
 
 

@@ -1,4 +1,8 @@
-"""`WebhookSender`: signs webhook payloads and posts them."""
+"""Signs the payloads of outgoing webhooks and posts them.
+
+The dispatcher in `_services/webhooks/` decides what to deliver and when to retry, and calls `WebhookSender.send` for
+each try. The headers follow the Standard Webhooks specification, so that an endpoint can verify the sender.
+"""
 
 from __future__ import annotations
 
@@ -23,12 +27,12 @@ if TYPE_CHECKING:
 
 
 class WebhookSender:
-    """Sends to webhook endpoints and owns the connections; use it with ``async with``.
+    """Posts to webhook endpoints. Use it with ``async with``, which closes its connections at the end.
 
     Args:
-        clock: for the timestamps in signatures.
-        count: called after each try, with the name of the webhook and whether it succeeded.
-        proxy: through which to send.
+        clock: provides the timestamps in signatures.
+        count: called after each try, with the name of the webhook and whether the try succeeded.
+        proxy: the proxy through which to send, if any.
     """
 
     def __init__(
@@ -54,9 +58,10 @@ class WebhookSender:
 
     async def send(self, webhook: Webhook, deliveries: list[Delivery]) -> list[SendResult]:
         """Try the deliveries concurrently, and return the result of each."""
-        return list(await asyncio.gather(*(self._deliver(webhook, one) for one in deliveries)))
+        return list(await asyncio.gather(*(self._deliver(webhook, delivery) for delivery in deliveries)))
 
     async def _deliver(self, webhook: Webhook, delivery: Delivery) -> SendResult:
+        """Post one delivery. An unexpected exception is logged and returned as a failed result."""
         try:
             return await self._post(webhook, delivery.id, delivery.body)
         except Exception as error:  # noqa: BLE001 - the results of the other deliveries must count
@@ -65,13 +70,14 @@ class WebhookSender:
             return SendResult(f"unexpected {type(error).__name__}; see the server's log")
 
     async def test(self, webhook: Webhook) -> SendResult:
-        """Send a test payload."""
+        """Send a ``webhook.test`` event to a webhook, and return the result."""
         body = encode_payload("webhook.test", self._clock.now(), {"webhook": webhook.name})
         return await self._post(webhook, f"test-{Ids().token_id()}", body)
 
     async def _post(self, webhook: Webhook, id: str, body: str) -> SendResult:
         now, data = self._clock.now(), body.encode()
         secrets, timestamp = [webhook.secret], str(now // US_PER_S)
+        # For a while after a secret is rotated, sign with both, so that the endpoint has time to switch.
         if webhook.old_secret is not None and now < (webhook.old_until or 0):
             secrets.append(webhook.old_secret)
         headers = {
@@ -86,7 +92,9 @@ class WebhookSender:
         return result
 
     def _poster(self, *, private: bool) -> Poster:
-        from osprotocol.server.outbound.http import Poster  # most servers have no webhooks, and need no HTTP client
+        """Return the HTTP client that may or may not call private addresses, creating it on first use."""
+        # Import lazily, because most servers have no webhooks and need no HTTP client.
+        from osprotocol.server.outbound.http import Poster
 
         if private not in self._poster_by_private:
             self._poster_by_private[private] = Poster(private=private, proxy=self._proxy)

@@ -1,4 +1,8 @@
-"""The HTTP API, version 1: one module for each kind of thing. docs/http/ is made from it."""
+"""Version 1 of the HTTP API, with one module for each kind of resource.
+
+Each module creates its router with `api_router`, and is listed in `server/app.py`. The docstrings of routes and models
+become the OpenAPI description, from which docs/http/ is generated.
+"""
 
 from __future__ import annotations
 
@@ -9,11 +13,13 @@ from osprotocol.server.http.responses import API
 
 
 def api_router(tag: str, prefix: str = API) -> APIRouter:
-    """A router whose routes are whole: they know their full path, and are analysed once, when they are declared.
+    """Return a router whose routes have their full path, and their function's name as their OpenAPI operation id.
+
+    `app.py` can therefore add the routes as they are, and FastAPI analyzes each only once, when it is declared.
 
     Args:
-        tag: under which the description lists them.
-        prefix: of every path.
+        tag: the heading under which the OpenAPI description lists the routes.
+        prefix: the prefix of every path.
     """
     return APIRouter(prefix=prefix, tags=[tag], generate_unique_id_function=_name_of)
 

@@ -1,4 +1,9 @@
-"""The state of a run, and calls to it."""
+"""The API routes that read the state that a run has published, and that call a run.
+
+A *call* is a message to which the run's code replies. One HTTP request waits only briefly for that reply. If it gets
+``pending``, the client repeats the request with the same call id, which does not send the call again. The ``notes``
+fields carry type metadata; see `_values/notes_field.py`.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +30,7 @@ from osprotocol.server.state import RequestState
 router = api_router("messages")
 
 _HELD_MS = 5_000
-"""How long a request waits for a reply. It takes one of its client's connections, and delays a shutdown."""
+"""How long one HTTP request waits for a reply. It is short, as the wait occupies a connection and delays a shutdown."""
 
 
 class PublishedState(Wire):
@@ -73,6 +78,7 @@ async def get_state(
 ) -> Response:
     """Read what a run has published."""
     state = await server_state.engine.state(run_id)
+    # The stored JSON is sent without parsing. Its type metadata, which is whitespace, moves to the end of the body.
     body = b'{"state":%b}%b' % (without_metadata(state), metadata_of(state).encode())
     return reply(with_notes(body, {"/state": state}))
 
@@ -85,9 +91,13 @@ async def call_run(
     sent: Annotated[Call[CallBody], json_body(CallBody)],
 ) -> Response:
     """Call a run, and wait up to 5 seconds for its reply."""
+    # Resolve the id in the path, which may be abbreviated, to the run's full id.
     body, run_id = sent.body, (await state.engine.get(run_id)).run_id
+    # Without an explicit id, derive one from the user and the Idempotency-Key. Without either, `call_of` makes one.
     call_id = body.id or (sent.key and digest(f"{principal.name}\n{sent.key}".encode()))
     call = call_of(body.name, body.value, call_id, principal.name)
+    # If the caller's remaining time fits in this request, the engine enforces it and raises `CallError`. Otherwise this
+    # request stops waiting after `_HELD_MS`, and the call stays pending.
     timeout_s = body.timeout_ms / 1_000 if body.timeout_ms and body.timeout_ms <= _HELD_MS else None
     try:
         with acting_as(principal):
