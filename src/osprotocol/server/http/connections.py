@@ -172,7 +172,7 @@ class Connections:
         self.log.flush()
 
     def admit(self, new: Connection) -> None:
-        """Admit a connection, evicting another if needed. Abort it if the server is full and none is waiting."""
+        """Admit a new connection, evicting a waiting one if the server is full. If none waits, abort the new one."""
         # False means to ignore X-Forwarded-For and use the peer's address, since no header has arrived yet.
         evicted = self.table.admit(new, address_of({"client": new.client}, False), self.now())
         if evicted is not None:

@@ -123,7 +123,11 @@ def _has_client_headers(request: HttpRequest) -> bool:
 
 
 def _is_typical(request: HttpRequest) -> bool:
-    """Return whether a request is a client's first call, or one from a client connected since before the upgrade."""
+    """Return whether a request looks like an old client's first call, such as ``GET /me``.
+
+    The calls of a client that has been connected since before the server's upgrade count too. A user's own httpx2 code
+    that makes such a call is mistaken for an old client, and its responses then lack some nested fields.
+    """
     path, query = request.url.path.removeprefix(API), request.url.query
     if path == "/events":
         return query == "newest=true&limit=1" or (not query and "last-event-id" in request.headers)
@@ -346,7 +350,10 @@ def _nested_models(model: type[Wire]) -> dict[str, type[Wire]]:
 
 
 def adapt_problem(problem: dict[str, Any], release: str | None) -> None:
-    """Drop the facts that would keep 376b92e from rebuilding an error, unless 62416b8 may need them."""
+    """Drop the error arguments that 376b92e does not take from a problem document, so it can rebuild the error.
+
+    If the client may be 62416b8, they are dropped only if they are all empty.
+    """
     count = _FIRST_FACT_COUNTS.get(problem["code"])
     if count is not None and (release == FIRST or not any(problem["facts"][count:])):
         del problem["facts"][count:]

@@ -69,7 +69,10 @@ class SpooledBody:
             raise SpoolFullError("the server has no room for a large body") from error
 
     async def read(self) -> bytes:
-        """Wait until no other large body is in memory, and return this one."""
+        """Wait until no other spooled body is in memory, and return this body.
+
+        The spool's lock is then held until the request ends.
+        """
         await self._cleanup.enter_async_context(self._spool.turn)
         if self._file is None:
             return b""

@@ -94,7 +94,7 @@ def _unquote(data: bytes) -> bytes:
 
 
 def _known_charset(value: bytes) -> str | None:
-    """A field of that name may also mean something else."""
+    """Return a field's value if it names an ASCII-compatible charset; None if the field means something else."""
     with suppress(LookupError, ValueError):
         if "a".encode(value.decode()) == b"a":
             return value.decode()
@@ -102,6 +102,10 @@ def _known_charset(value: bytes) -> str | None:
 
 
 def _multipart_fields(body: bytes, content_type: str) -> Iterable[tuple[str, Any]]:
+    """Yield the names and values of a multipart form.
+
+    A file becomes an object with ``name``, ``type`` and ``base64``.
+    """
     message = message_from_bytes(f"Content-Type: {content_type}\r\n\r\n".encode() + body, policy=policy.HTTP)
     if message.defects:
         raise InvalidValueError("body", (("$", f"is not a complete {_MULTIPART} form"),))

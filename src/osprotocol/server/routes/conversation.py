@@ -1,8 +1,8 @@
 """The API routes that read the state that a run has published, and that call a run.
 
-A *call* is a message to which the run's code replies. One HTTP request waits only briefly for that reply. If it gets
-``pending``, the client repeats the request with the same call id, which does not send the call again. The ``notes``
-fields carry type metadata; see `_values/notes_field.py`.
+A *call* is a message to which the run's code replies. One HTTP request waits only briefly for that reply. If the
+response is ``pending``, the client repeats the request with the same call id, and the run still receives the call only
+once. The ``notes`` fields carry type metadata; see `_values/notes_field.py`.
 """
 
 from __future__ import annotations

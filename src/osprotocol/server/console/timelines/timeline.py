@@ -315,6 +315,7 @@ class Timeline:
     # ---------------------------------------------------------- applying events
 
     def _apply(self, event: Event | EventHead) -> None:
+        """Update the statuses, attempts, pauses and bars for one event, apart from limit waits and undos."""
         self.latest_at = event.at
         if event.status is not None:
             self._enter_status(event.status.value, event.at)

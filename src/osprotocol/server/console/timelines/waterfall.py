@@ -151,7 +151,7 @@ class Scale:
         return 100.0
 
     def piece(self, start: datetime, end: datetime | None, style: str, label: str = "", state: str = "") -> Piece:
-        """Return a rectangle from `start` to `end`, or to the right edge. It is always wide enough to be visible."""
+        """Return a rectangle, at least `_MIN_WIDTH` wide, from `start` to `end` or, if None, the right edge."""
         left = min(self.at(start), 100.0 - _MIN_WIDTH)
         right = 100.0 if end is None else self.at(end)
         return Piece(left, round(max(right - left, _MIN_WIDTH), 3), style, label, state)
