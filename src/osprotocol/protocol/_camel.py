@@ -1,9 +1,9 @@
-"""camelCase: how the wire writes the names of fields."""
+"""Converts Python field names to the camelCase names that JSON uses, without importing pydantic."""
 
 from __future__ import annotations
 
 
 def to_camel(name: str) -> str:
-    """``delayMs`` for ``delay_ms``."""
+    """Return a snake_case name in camelCase: ``delay_ms`` becomes ``delayMs``."""
     first, *rest = name.split("_")
     return first + "".join(word.capitalize() for word in rest)

@@ -1,6 +1,11 @@
-"""Lets the runtime observe what workflow code does with an `Approval`, without adding any state to that value.
+"""Lets the runtime observe how workflow code uses an `Approval`, so that it can detect an ignored rejection.
 
-State inside the model would show in its copies, comparisons and digests, so observers are found by its `id`.
+An `Approval` is always true, so ``if approval:`` would continue after a rejection.
+`_runtime/operations/requests/unread_rejections.py` therefore registers an observer for a rejected or expired approval,
+and the hooks of `Approval` (`protocol/request.py`) report truth tests and attribute reads to it.
+
+Observers are looked up by the approval's `id`. State inside the model would show in its copies, comparisons and
+digests.
 """
 
 from __future__ import annotations
@@ -17,21 +22,27 @@ R = TypeVar("R")
 
 
 class Observer(Protocol):
-    """Keeps its approval alive, so that no other object gets that `id`."""
+    """Receives the uses of one approval. It must keep the approval alive, so that no other object gets that `id`."""
 
     def on_truth_test(self, frame: FrameType) -> None:
-        """Note that the code in a frame has tested the approval, as in ``if approval:``."""
+        """Note that the code in `frame` has tested the approval, as in ``if approval:``."""
 
     def on_read(self) -> None:
         """Note that a public attribute was read, or that the approval was serialized."""
 
 
 observer_by_id: WeakValueDictionary[int, Observer] = WeakValueDictionary()
+"""The observer of each watched approval, by ``id(approval)``. An entry vanishes when the runtime drops the observer."""
 is_unobserved: ContextVar[bool] = ContextVar("osprotocol_unobserved", default=False)
+"""True during a call of a function that is decorated with `unobserved`. Observers then ignore reads."""
 
 
 def unobserved(function: Callable[P, R]) -> Callable[P, R]:
-    """Decorate one of our functions that looks into the user's objects on a first pass, and not in a replay."""
+    """Decorate a function of the runtime, so that its reads of an approval do not count as the workflow's reads.
+
+    Use it for functions that inspect the user's objects on a first pass but not in a replay, such as the formatting of
+    a log line. Otherwise the two passes would disagree on whether the approval was read.
+    """
 
     @wraps(function)
     def call(*args: P.args, **kwargs: P.kwargs) -> R:
@@ -45,7 +56,7 @@ def unobserved(function: Callable[P, R]) -> Callable[P, R]:
 
 
 def note_reads(*values: object) -> None:
-    """Count the approvals among some values as read."""
+    """Report a read for each of the values that is a watched approval. Approvals nested in a value are not found."""
     for value in values:
         if (observer := observer_by_id.get(id(value))) is not None:
             observer.on_read()

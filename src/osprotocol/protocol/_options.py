@@ -1,4 +1,11 @@
-"""`Options`: what people write by hand to say how something behaves, and the durations in it."""
+"""The base class of option classes such as `Retry` and `Timeout`, and the validation of durations.
+
+Options are constructed by users and also arrive as JSON over HTTP. Pydantic validates both, and a user's mistake
+becomes a one-line `InvalidOptionError`. In the functions here, the parameter `option` is the name under which that
+error reports the value, such as ``RunOptions.retry``.
+
+Mind the units: a bare number means milliseconds to `duration_ms`, and seconds to `given_span` and `span_ms`.
+"""
 
 from __future__ import annotations
 
@@ -19,11 +26,12 @@ if TYPE_CHECKING:
     from pydantic import TypeAdapter
 
 FUNCTION: Final = {"exclude": True}
-"""Metadata of a field that holds a function, or what is of this process as well: it does not go over the wire."""
+"""Field metadata that leaves a field out of the JSON, for values that cannot leave the process, such as functions."""
 DURATION: Final = {"ge": 0, "le": limits.DURATION_MS}
-"""Metadata of a field that holds milliseconds."""
+"""Field metadata with the bounds of a duration in milliseconds. Pydantic reads it like the arguments of its `Field`."""
 
 
+# Old releases only: options were pydantic models, so the decorator adds deprecated methods such as `model_dump`.
 @_compat.with_members(_compat.OldOptions)
 class Options:
     """The base of frozen dataclasses whose mistakes become `InvalidOptionError`: one line, not a pydantic dump.
@@ -45,30 +53,37 @@ class Options:
     }
 
     def __init__(self, **fields: Any) -> None:
+        # With `self_instance`, pydantic sets the fields on this object, and then calls `__post_init__`.
         self._validate(fields, self_instance=self)
 
     @classmethod
-    def _validate(cls, fields: Any, **how: Any) -> Any:
+    def _validate(cls, fields: Any, **validator_options: Any) -> Any:
+        """Validate a dict of fields, and return the options. `validator_options` go to pydantic's `validate_python`.
+
+        Raises:
+            InvalidOptionError: a field is not valid. Only the first problem is reported.
+        """
         from pydantic import ValidationError
 
         try:
-            return cls._adapter().validator.validate_python(fields, **how)
+            return cls._adapter().validator.validate_python(fields, **validator_options)
         except ValidationError as error:
-            first = error.errors(include_url=False)[0]
-            name = ".".join(str(part) for part in (cls.__name__, *first["loc"]))
-            if first["type"] == "dataclass_exact_type":
-                reject_dict(first["input"], first["ctx"]["class_name"], name)
-            raise InvalidOptionError(name, first["msg"]) from None
+            problem = error.errors(include_url=False)[0]
+            name = ".".join(str(part) for part in (cls.__name__, *problem["loc"]))
+            # The field needs an option object, such as a `Limit`. If it got a dict, show the call to write instead.
+            if problem["type"] == "dataclass_exact_type":
+                reject_dict(problem["input"], problem["ctx"]["class_name"], name)
+            raise InvalidOptionError(name, problem["msg"]) from None
 
     @classmethod
-    def _from_dict(cls, given: Mapping[str, Any], option: str) -> Self:
+    def _from_dict(cls, values: Mapping[str, Any], option: str) -> Self:
         """Return the options that a dict describes, as if its items had been passed to the class.
 
         Raises:
             InvalidOptionError: a key is unknown or missing, or a value is not valid.
         """
         parameters = cls._parameters()
-        arguments = by_python_name(given, parameters, option)
+        arguments = by_python_name(values, parameters, option)
         for name, parameter in parameters.items():
             if parameter.default is parameter.empty and name not in arguments:
                 raise InvalidOptionError(option, f"needs the key {name!r}")
@@ -77,37 +92,42 @@ class Options:
     @classmethod
     @cache
     def _parameters(cls) -> Mapping[str, inspect.Parameter]:
+        """Return the parameters of the class's constructor, by name."""
         return inspect.signature(cls).parameters
 
     def to_wire(self) -> dict[str, Any]:
-        """The protocol's JSON form as Python data."""
+        """Return the options as JSON data, with camelCase keys and without functions."""
         wire: dict[str, Any] = self._adapter().dump_python(self, mode="json", by_alias=True)
         return wire
 
     @classmethod
     def from_json(cls, text: str) -> Self:
-        """The options whose wire form a text holds."""
+        """Parse options from the JSON text of `to_wire`'s result."""
         options: Self = cls._adapter().validate_json(text)
         return options
 
     @classmethod
     @cache
     def _adapter(cls) -> TypeAdapter[Any]:
+        """Return pydantic's validator and serializer for the class, which is built on first use."""
         from pydantic import TypeAdapter
 
         return TypeAdapter(cls)
 
 
-def by_python_name(given: Mapping[str, Any], names: Collection[str], option: str) -> dict[str, Any]:
-    """Return the items of a dict of options under their `names`. A key may also be a name in camelCase.
+def by_python_name(values: Mapping[str, Any], names: Collection[str], option: str) -> dict[str, Any]:
+    """Return a dict of options with each key in snake_case. The keys of `values` may also be in camelCase.
+
+    `names` are the allowed options, in snake_case.
 
     Raises:
         InvalidOptionError: a key is unknown, or two keys are the same option.
     """
     name_by_key = {key: name for name in names for key in (name, to_camel(name))}
     arguments: dict[str, Any] = {}
-    for key, value in given.items():
+    for key, value in values.items():
         if key not in name_by_key:
+            # Suggest names in the style that the user writes.
             is_camel = not str(key).islower()
             reject_option(option, str(key), [to_camel(name) if is_camel else name for name in names])
         name = name_by_key[key]
@@ -117,56 +137,78 @@ def by_python_name(given: Mapping[str, Any], names: Collection[str], option: str
     return arguments
 
 
-def reject_option(owner: str, name: str, known: Sequence[str]) -> NoReturn:
-    """Raise the error for an unknown option, with the one that may be meant."""
-    from difflib import get_close_matches  # only for errors, and slow to import
+def reject_option(owner: str, name: str, known_names: Sequence[str]) -> NoReturn:
+    """Raise the error for an unknown option of the class or function `owner`, and suggest a similar known name."""
+    from difflib import get_close_matches  # Slow to import, and needed only for errors.
 
-    similar = get_close_matches(name, known, 1)
-    advice = f"did you mean {similar[0]!r}?" if similar else f"options are {', '.join(known)}"
+    similar = get_close_matches(name, known_names, 1)
+    advice = f"did you mean {similar[0]!r}?" if similar else f"options are {', '.join(known_names)}"
     raise InvalidOptionError(f"{owner}.{name[:40]}", f"is not a known option; {advice}")
 
 
 def reject_dict(value: object, class_name: str, option: str) -> None:
-    """Reject a dict where only an object will do, and show the call of the class to write instead."""
+    """Raise an error if `value` is a dict, where an instance of the option class `class_name` is required.
+
+    The message shows the call to write instead, such as ``Limit(runs=2)``. For any other value, do nothing.
+    """
     if isinstance(value, dict):
-        kind = next(kind for kind in Options.__subclasses__() if kind.__name__ == class_name)
-        value = by_python_name(value, kind._parameters(), option)
-        shown = {name: "..." if callable(one) or isinstance(one, dict) else repr(one) for name, one in value.items()}
-        arguments = ", ".join(f"{name}={one}" for name, one in shown.items())
+        option_class = next(
+            option_class for option_class in Options.__subclasses__() if option_class.__name__ == class_name
+        )
+        value = by_python_name(value, option_class._parameters(), option)
+        text_by_name = {
+            name: "..." if callable(argument) or isinstance(argument, dict) else repr(argument)
+            for name, argument in value.items()
+        }
+        arguments = ", ".join(f"{name}={text}" for name, text in text_by_name.items())
         raise InvalidOptionError(option, f"cannot be a dict; write {class_name}({arguments:.200})") from None
 
 
 def given_span(
     value: Any, option: str, kinds: str = "a timedelta or a number of seconds", *, least: int = 0
 ) -> timedelta:
-    """A duration as people write it: ``"1h 30m"``, or a number of seconds. What is far out of range stays so.
+    """Convert a timedelta, a number of seconds or a text such as ``"1h 30m"`` to a timedelta.
+
+    The range is not checked here. Pass the result to `duration_ms` for that.
+
+    Args:
+        value: what the user has passed.
+        option: the name of the option, for the error.
+        kinds: the accepted forms in words, for the error.
+        least: the minimum in milliseconds that the caller will check. It matters here only if it is negative.
 
     Raises:
-        InvalidOptionError: it is something else.
+        InvalidOptionError: the value has none of those forms.
     """
     if isinstance(value, timedelta):
         return value
     if isinstance(value, str) and (seconds := read_duration(value)) is not None:
         value = seconds
-    if isinstance(value, bool) or not isinstance(value, int | float) or value != value:  # no number
+    if isinstance(value, bool) or not isinstance(value, int | float) or value != value:  # Only NaN differs from itself.
         raise InvalidOptionError(option, f"must be {kinds}, not {value!r:.60}")
+    # Clamp huge numbers, which would overflow a timedelta. The bounds lie outside the valid range, so `duration_ms`
+    # still rejects the result.
     return timedelta(milliseconds=max(2 * min(least, 0) - 1, min(value * 1_000, 2 * limits.DURATION_MS)))
 
 
 def span_ms(value: float | timedelta | None, option: str, *, least: int = 0) -> int | None:
-    """Checked whole milliseconds of a duration as people write it: a number is seconds. None stays None.
+    """Validate a duration in which a number means seconds, and return it in whole milliseconds; None for None.
+
+    It accepts the forms of `given_span`. `least` is the minimum in milliseconds.
 
     Raises:
-        InvalidOptionError: it is no duration, too short, or over DURATION_MS.
+        InvalidOptionError: the value is not a duration, is below `least`, or is over DURATION_MS.
     """
     return None if value is None else duration_ms(given_span(value, option, least=least), option, least=least)
 
 
 def duration_ms(value: int | timedelta | None, option: str, *, least: int = 0) -> int | None:
-    """Checked whole milliseconds of a duration option; None stays None.
+    """Validate a duration in which a number means milliseconds, and return it in whole milliseconds; None for None.
+
+    `least` is the minimum in milliseconds.
 
     Raises:
-        InvalidOptionError: not a whole number or timedelta, too small, or over DURATION_MS.
+        InvalidOptionError: the value is not an int or a timedelta, is below `least`, or is over DURATION_MS.
     """
     if value is None:
         return None

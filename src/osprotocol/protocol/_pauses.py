@@ -1,4 +1,4 @@
-"""The pause of a whole queue or workflow."""
+"""The wire model for the pause of a whole queue or workflow, as opposed to the pause of one run."""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""Where events, steps and requests hold the preview of a large value, and how the whole value replaces it."""
+"""Replaces the preview of a large value in an event, step record or request with the whole value.
+
+A value over 64 KiB is stored separately, and a model that is built from a stored record has only a short *preview* of
+it, and a reference in `large`. Up to `MAX_INLINE_BYTES` (1 MiB), the API returns the whole value all the same. Callers
+such as `_engine/views/snapshots.py` ask `whole_bytes` whether to load it, and then call `with_value`, or `with_damage`
+if it is unreadable.
+"""
 
 from __future__ import annotations
 
@@ -12,8 +18,10 @@ from osprotocol.protocol.request import Request
 from osprotocol.protocol.snapshot import ErrorInfo
 
 Holder = TypeVar("Holder", Event, StepRecord, Request)
+"""A model that can hold a large value."""
 
 VALUE_FIELDS = ("input", "result", "value")
+"""The keys under which an event's data, or the result of a request's step record, has a user's value."""
 
 
 def whole_bytes(holder: Holder) -> int:
@@ -22,8 +30,9 @@ def whole_bytes(holder: Holder) -> int:
 
 
 def with_value(holder: Holder, value: Any) -> Holder:
-    """A copy with the value in place of its preview."""
+    """Return a copy of the model with the whole value in place of its preview."""
     if isinstance(holder, Event):
+        # The data of a ``patch.taken`` event is the value itself. Other events have the value in a field.
         data = value if holder.type == "patch.taken" else _replaced(holder.data, value)
         return holder.model_copy(update={"data": data})
     if isinstance(holder, StepRecord):
@@ -33,8 +42,8 @@ def with_value(holder: Holder, value: Any) -> Holder:
 
 
 def _replaced(record: dict[str, Any], value: Any) -> dict[str, Any]:
-    """A record with its value. What was redacted as a whole stays redacted."""
-    return {name: value if name in VALUE_FIELDS and shown != MASK else shown for name, shown in record.items()}
+    """Return a copy of the record with `value` in its value field, unless that field has been redacted as a whole."""
+    return {name: value if name in VALUE_FIELDS and current != MASK else current for name, current in record.items()}
 
 
 def with_damage(holder: Holder, damage: CorruptDatabaseError) -> Holder:

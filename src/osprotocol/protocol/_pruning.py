@@ -1,4 +1,7 @@
-"""What a prune has deleted, and what it has left."""
+"""The wire models that report on a *prune*, the bulk deletion of runs that ended before a given time.
+
+`_engine/pruning.py` builds the report.
+"""
 
 from __future__ import annotations
 
@@ -7,6 +10,15 @@ from typing import Literal
 from osprotocol.protocol._wire import Wire
 
 KeptReason = Literal["unfinished", "newer", "child", "needed", "webhook", "started"]
+"""Why a prune has not deleted a run:
+
+- ``unfinished``: the run has not ended.
+- ``newer``: it ended after the given time.
+- ``child``: it is a child of a run that stays.
+- ``needed``: an unfinished run or a retry needs it.
+- ``webhook``: a webhook has yet to read its events.
+- ``started``: it was started by a run that matches the filter.
+"""
 
 
 class Remaining(Wire):

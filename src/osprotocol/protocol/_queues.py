@@ -1,4 +1,8 @@
-"""How the runs of each workflow and queue are doing."""
+"""The wire models for the health of queues: how many runs of a workflow are waiting, retrying or stopped, and why.
+
+There is one `QueueHealth` for each pair of a workflow and a queue. The console shows them, and the server's incident
+rules read them. Runs are *unserved* if no running worker can execute them.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +14,9 @@ from osprotocol.protocol._wire import Instant, Wire
 from osprotocol.protocol.snapshot import Retrying
 
 _BACKLOG_RUNS = 100
+"""From this many waiting runs on, a queue has a backlog."""
 _BACKLOG_MS = 30_000
+"""A queue also has a backlog once a ready run has waited this long for a worker."""
 
 
 class Retries(Wire):
@@ -105,22 +111,24 @@ class QueueHealth(Wire):
 
     @property
     def has_backlog(self) -> bool:
-        """Whether its workers fall behind: many runs are ready, or one has been for a while."""
+        """Whether the workers are falling behind: many runs are ready, or the oldest has waited for a long time."""
         is_long = self.ready >= _BACKLOG_RUNS or self.oldest_wait_ms >= _BACKLOG_MS
+        # Runs that wait because of a pause, or because no worker serves them, are a different problem.
         return is_long and self.ready > self.unserved and not self.pauses
 
     @property
     def has_limit_backlog(self) -> bool:
-        """Whether many runs wait behind a limit. That a few wait, however long, is what a limit is for."""
+        """Whether many runs are waiting for a limit. A few waiting runs are normal, however long they wait."""
         return self.limited >= _BACKLOG_RUNS and not self.unserved and not self.pauses
 
     @property
     def troubled_runs(self) -> int:
-        """The number of runs in its largest incident; 0 without one."""
-        failing = (one.runs for one in (self.retrying, self.stopped) if one)
-        return max(self.unserved, self.ready * self.has_backlog, self.limited * self.has_limit_backlog, *failing)
+        """The number of runs that the queue's largest problem affects; 0 if there is no problem."""
+        failing_counts = (group.runs for group in (self.retrying, self.stopped) if group)
+        # Multiplying by the flags counts waiting runs only if they amount to a backlog.
+        return max(self.unserved, self.ready * self.has_backlog, self.limited * self.has_limit_backlog, *failing_counts)
 
 
 def pauses_in(queues: Iterable[QueueHealth]) -> list[PauseInfo]:
-    """Return each pause that holds any of them, once."""
-    return list(dict.fromkeys(pause for one in queues for pause in one.pauses))
+    """Return the pauses that apply to any of the queues, without duplicates."""
+    return list(dict.fromkeys(pause for queue in queues for pause in queue.pauses))

@@ -1,6 +1,10 @@
-"""What a server tells the Python client about a request beyond its public fields: named entries of its `notes`.
+"""Sends the private flag `Request._is_interrupt` from a server to the Python client.
 
-Clients of earlier releases ignore `notes`. Their servers send none, and take no vote on an interrupt.
+An *interrupt* is an input request from LangGraph's ``interrupt()`` that also accepts approve and reject. The flag is
+not a field of `Request`, so it travels in ``notes``, the extra object of a JSON body that is meant only for the Python
+client: ``"notes": {"interrupt": "true"}``. The server calls `json_with_notes`, and the client `apply_notes`.
+
+Old releases only: their clients ignore ``notes``. Their servers send none, and accept no vote on an interrupt.
 """
 
 from __future__ import annotations
@@ -19,14 +23,15 @@ _INTERRUPT: Final = "interrupt"
 
 
 def json_with_notes(model: BaseModel) -> bytes:
-    """Return the JSON of a model for an HTTP response."""
+    """Return the JSON of a model for an HTTP response, with ``notes`` added if the model is an interrupt."""
     body = json_of(model)
     if isinstance(model, Request) and model._is_interrupt:
+        # Insert the field before the closing brace.
         return b'%b,"notes":%b}' % (body[:-1], to_json({_INTERRUPT: "true"}))
     return body
 
 
 def apply_notes(request: Request, received: Mapping[str, Any]) -> Request:
-    """Give a new request what the `notes` of its JSON say, and return it."""
+    """Mark a newly parsed request as an interrupt if `received`, its decoded JSON, says so. Return the request."""
     notes = received.get(NOTES) or {}
     return request._as_interrupt() if notes.get(_INTERRUPT) == "true" else request

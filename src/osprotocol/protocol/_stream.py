@@ -1,4 +1,4 @@
-"""`StreamItem`: what `Execution.stream` yields."""
+"""The wire model for the items that `Execution.stream` yields while it follows a run."""
 
 from __future__ import annotations
 

@@ -1,4 +1,13 @@
-"""Splits the message of an error into what tells its cause, and the data of the run that it happened to."""
+"""Splits an error message into the text that identifies its cause and the data that varies from run to run.
+
+`protocol/failures.py` groups failed runs by the stable text, so that ``order 17 not found`` and ``order 18 not found``
+count as one failure. Numbers, ids, addresses, paths, subdomains and most quoted texts are taken to vary. `_CANDIDATE`
+finds them, and `_varying` exempts those that do identify a cause, such as the status in ``HTTP 404`` or the name in
+``no attribute 'total'``.
+
+These are heuristics. A wrong guess splits one cause into several groups, or merges different causes. The id of a group
+is a digest of the stable text, so a change of the rules changes such ids.
+"""
 
 from __future__ import annotations
 
@@ -6,14 +15,20 @@ import re
 from collections.abc import Iterator
 
 _SUFFIX = r"(?:com?|org|net|ac|gov)\.[a-z]{2}"
+"""A two-part ending of a domain, such as ``co.uk``."""
 _END_OF_HOST = r"(?![\w-]|\.\w)"
 _LABELS = rf"[\w-]++(?:\.[\w-]++){{0,4}}?(?!\.{_SUFFIX}{_END_OF_HOST})"
+"""One to five dot-separated labels of a host name. It never ends at the domain itself, as in ``example.co.uk``."""
 _SUBDOMAIN = rf"""(?<![\w.-])(?:
       (?:(?<=://)|(?<=@)|(?<=host=')|(?<=host[ =])|(?<=host:[ ])|(?<=host[ ]name[ ]")|(?<=resolve[ ])|(?<=resolve[ ]'))
       {_LABELS}(?=\.[a-z][\w-]*+\.(?:{_SUFFIX}|[a-z]{{2,}}+){_END_OF_HOST})
     | {_LABELS}(?=\.[a-z][\w-]*+\.(?:{_SUFFIX}|com|net|org|io){_END_OF_HOST})
 )"""
-"""Many services have one for each customer. The words before a host, or its ending, tell it from a name in the code."""
+"""The labels before a domain, such as ``acme`` in ``acme.example.com``. Many services have one for each customer.
+
+A host must not be confused with a dotted name in code. So it must either follow a cue such as ``://`` or ``host=`` (the
+first alternative), or have a common ending such as ``.com`` (the second).
+"""
 # Each alternative begins only at the start of a word, or at a quote, so that a search takes linear time.
 # Repeated groups are atomic, not possessive: Debian 12's Python 3.11.2 matches a possessive group wrongly.
 _UNQUOTED = r"""
@@ -27,11 +42,14 @@ _UNQUOTED = r"""
     | (?<!\w)[a-z]{2,8}_(?=[a-z]*+[A-Z])[A-Za-z]{10,}+(?!\w)             # an id that happens to have no digit
     | (?P<number>(?<!\w)[^\W\d]*+\d\w*(?:[.,:]\d\w*)*)                   # or a word with a digit
 """
+"""Data outside quotes. The first alternative is a URL, and the one that begins with eight hex digits is a UUID."""
 _QUOTED = r"""(?P<quoted>(?<![\w'])b?'(?>(?:[^'\\]|\\.|'(?=\w)){0,300})'
     | (?<!\w)"(?>(?:[^"\\]|\\.){0,300})" | “[^”]{0,300}+”)"""
+"""A text of at most 300 characters in single, double or curly quotes. An apostrophe in a word does not end it."""
 _NO_PLAIN_WORD = r"(?<!\w)(?![a-zA-Z]*+[ ])"
-"""Rules out most positions before any alternative is tried."""
+"""Skips positions inside a word, and plain words before a space, so that most positions try no alternative."""
 _CANDIDATE = re.compile(f"{_NO_PLAIN_WORD}(?:{_QUOTED}|{_SUBDOMAIN}|{_UNQUOTED})", re.VERBOSE)
+"""A piece of a message that may vary. `_varying` tells the kinds apart by the named groups."""
 _BEFORE_CODE = re.compile(
     r"""(?ix)(?:
       \b(?:step|workflow|attribute|module|function|argument|parameter|field|variable|class|type|column|table|relation
@@ -40,19 +58,28 @@ _BEFORE_CODE = re.compile(
     | (?:error|exception)\(
     )\Z"""
 )
-"""After these words, a quoted text names a part of the program, or says what is wrong."""
+"""Words after which a quoted text names a part of the program or describes the error, as in ``column 'total'``."""
 _BEFORE_STATUS = re.compile(r"""(?i)\b(?:http\S*|status|status.code|code|error)['"]?[ :=]*['"]?\Z""")
+"""Words that mark the following number as an HTTP status. `_AFTER_STATUS` has the words that mark the preceding one."""
 _AFTER_STATUS = re.compile(r" (?:for url|Client Error|Bad Request|Unauthorized|Forbidden|Not Found|Conflict|Too Many)")
 _CLIENT_ERROR = re.compile(r"4\d\d")
-"""These HTTP statuses each have their own cause, while one outage gives several of the 5xx."""
+"""A 4xx status. Each has its own cause, whereas one outage produces several different 5xx statuses."""
 _SENTENCE = re.compile(r"[1-5]\d\d [A-Z]|[{\[]|.*? [a-z]+ [a-z]+")
+"""The start of a quoted text that is a message itself: a status line, JSON, or prose of three or more words."""
 _NAME_IN_CODE = re.compile(r"[a-z_]+|[a-z]+(?:[A-Z][a-z]+)+|[A-Z_]{4,}")
+"""An identifier in snake_case, camelCase or capitals."""
 _OF_CODE = re.compile(r"\b(?:Attribute|Name|Type|Import|ModuleNotFound|UnboundLocal)Error\b")
+"""The exceptions that indicate a bug, whose messages quote names from the code and not data."""
 _LOOK_BACK = 30
+"""How many characters before a candidate are searched for `_BEFORE_CODE` and `_BEFORE_STATUS`."""
 
 
 def split_varying(text: str, error_type: str) -> list[str]:
-    """Return the parts of a message. The even ones tell its cause; the odd ones may differ from run to run."""
+    """Split a message into parts that alternate between stable text (even indexes) and varying data (odd indexes).
+
+    ``order 17 not found`` becomes ``["order ", "17", " not found"]``. The first and last parts are stable, and may be
+    empty. `error_type` is the class name of the exception.
+    """
     parts, end = list[str](), 0
     for start, stop in _varying(text, 0, len(text), f"{error_type} {text[:200]}"):
         parts += text[end:start], text[start:stop]
@@ -61,36 +88,44 @@ def split_varying(text: str, error_type: str) -> list[str]:
 
 
 def _varying(text: str, start: int, end: int, heading: str) -> Iterator[tuple[int, int]]:
-    """Yield the spans that may differ. `heading` names the type of the error, which a wrapper has in its message."""
-    for found in _CANDIDATE.finditer(text, start, end):
-        if found["quoted"] is not None:
-            inside = found.start() + (2 if found[0][0] == "b" else 1), found.end() - 1
-            if _tells_cause(text, found, text[inside[0] : inside[1]], heading):
+    """Yield the spans of varying data between `start` and `end`, in order.
+
+    `heading` is the error's type and the beginning of its message. Both are searched for the names of exceptions,
+    because a wrapper such as `StepFailedError` has the original type in its message.
+    """
+    for match in _CANDIDATE.finditer(text, start, end):
+        if match["quoted"] is not None:
+            # The span within the quotes. A bytes literal begins with two characters.
+            inside = match.start() + (2 if match[0][0] == "b" else 1), match.end() - 1
+            if _tells_cause(text, match, text[inside[0] : inside[1]], heading):
+                # The quoted text is stable as a whole, but may contain data.
                 yield from _varying(text, *inside, heading)
             else:
-                yield found.span()
-        elif found["host"] is not None:  # another domain is another cause
-            yield from _varying(text, *found.span("host"), heading)
-            yield found.span("resource")
-        elif found["number"] is None or not _is_client_error(text, found):
-            yield found.span()
+                yield match.span()
+        elif match["host"] is not None:  # A URL. Its path varies, but another domain is another cause.
+            yield from _varying(text, *match.span("host"), heading)
+            yield match.span("resource")
+        elif match["number"] is None or not _is_client_error(text, match):
+            yield match.span()
 
 
-def _tells_cause(text: str, found: re.Match[str], content: str, heading: str) -> bool:
-    if "://" in content or _SENTENCE.match(content) or _BEFORE_CODE.search(_before(text, found)):
+def _tells_cause(text: str, match: re.Match[str], content: str, heading: str) -> bool:
+    if "://" in content or _SENTENCE.match(content) or _BEFORE_CODE.search(_before(text, match)):
         return True
-    if text[found.end() : found.end() + 1] == ":" and "{" in text[: found.start()]:
-        return True  # the name of a field in JSON
+    if text[match.end() : match.end() + 1] == ":" and "{" in text[: match.start()]:
+        return True  # It is the name of a field in JSON.
+    # A missing key such as 'price' is probably written in the code, whereas 'A-17' is data.
     if "KeyError" in heading:
         return _NAME_IN_CODE.fullmatch(content) is not None
     return _OF_CODE.search(heading) is not None
 
 
-def _is_client_error(text: str, found: re.Match[str]) -> bool:
-    if _CLIENT_ERROR.fullmatch(found[0]) is None:
+def _is_client_error(text: str, match: re.Match[str]) -> bool:
+    """Return whether a matched number is a 4xx HTTP status, judging by the words around it."""
+    if _CLIENT_ERROR.fullmatch(match[0]) is None:
         return False
-    return bool(_BEFORE_STATUS.search(_before(text, found)) or _AFTER_STATUS.match(text, found.end()))
+    return bool(_BEFORE_STATUS.search(_before(text, match)) or _AFTER_STATUS.match(text, match.end()))
 
 
-def _before(text: str, found: re.Match[str]) -> str:
-    return text[max(0, found.start() - _LOOK_BACK) : found.start()]
+def _before(text: str, match: re.Match[str]) -> str:
+    return text[max(0, match.start() - _LOOK_BACK) : match.start()]

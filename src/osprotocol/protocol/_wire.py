@@ -1,4 +1,8 @@
-"""`Wire`: the base of every shape that goes out over the wire."""
+"""The base class and field types of *wire models*, the pydantic models that are sent as JSON.
+
+The same models are what the Python client returns to users. Pydantic copies the docstring of each model into its JSON
+Schema, and so into the OpenAPI document.
+"""
 
 from __future__ import annotations
 
@@ -14,13 +18,14 @@ from osprotocol.protocol._camel import to_camel
 
 Instant = Annotated[
     datetime,
-    GetPydanticSchema(lambda *_: core_schema.datetime_schema()),  # also if freezegun has replaced the class
+    GetPydanticSchema(lambda *_: core_schema.datetime_schema()),  # Explicit, since freezegun may replace `datetime`.
     PlainSerializer(lambda moment: to_iso(from_datetime(moment)), return_type=str, when_used="json"),
 ]
-"""An aware UTC datetime; on the wire ISO 8601 with milliseconds."""
+"""A datetime in UTC, with its time zone. In JSON, it is ISO 8601 with milliseconds."""
 
 
 def _in_utc(moment: datetime) -> datetime:
+    """Convert a datetime to UTC. Pydantic reports the `ValueError` for a naive datetime as a validation error."""
     if moment.tzinfo is None:
         raise ValueError("needs a time zone, for example 2026-01-31T00:00:00Z")
     try:
@@ -30,14 +35,15 @@ def _in_utc(moment: datetime) -> datetime:
 
 
 GivenInstant = Annotated[Instant, AfterValidator(_in_utc)]
-"""An instant that somebody outside gave: without a time zone it names none."""
+"""An `Instant` that a caller sends. It must have a time zone, and is converted to UTC."""
 
 
 TypeNotes = Annotated[
     dict[str, str] | None,
     Field(description="What JSON does not say of the values here, such as their classes. Only for the Python client."),
 ]
-"""The `notes` of a body that holds a user's value; see `_values/notes_field.py`."""
+"""The type of ``notes``, the field in which a body carries the type metadata of its values
+(`_values/notes_field.py`)."""
 
 
 class Wire(BaseModel):
@@ -53,19 +59,27 @@ class Wire(BaseModel):
     )
 
     _annexes: ClassVar[tuple[str, ...]] = ()
-    """Of the stored values that it shows, for their secrets. Copies keep them; JSON and `==` ignore them."""
+    """The type metadata of each stored value that the model shows. Redaction reads from it which fields are secret.
+
+    It is declared as a `ClassVar` so that pydantic does not make it a field, and `_with_annex_of` sets it in the
+    instance's ``__dict__``. Copies therefore keep it, while JSON and ``==`` ignore it.
+    """
 
     def _with_annex_of(self, text: str | bytes | None) -> Self:
-        """Give a new model the type metadata of a stored value, or of a record's last field, and return that model."""
+        """Attach the type metadata of a stored text to this newly built model, in place, and return the model.
+
+        `text` is the JSON of a value, or of a record whose last field is the value.
+        """
+        # Type metadata is whitespace after the value, so in a record it precedes the closing brace.
         if metadata := metadata_of(text.removesuffix("}") if isinstance(text, str) else text):
             vars(self)["_annexes"] = (*self._annexes, metadata)
         return self
 
     def to_wire(self) -> dict[str, Any]:
-        """The protocol's JSON form as Python data."""
+        """Return the model as JSON data, with camelCase keys."""
         return self.model_dump(mode="json", by_alias=True)
 
 
 def json_of(model: BaseModel) -> bytes:
-    """Return a model as JSON, under its wire names."""
+    """Return a model as JSON, with camelCase keys."""
     return model.__pydantic_serializer__.to_json(model, by_alias=True)
