@@ -1,4 +1,7 @@
-"""Approval: who may approve, how many people must approve, and until when."""
+"""`ApprovalConfig`, the options of an approval: who may approve, how many people must, and until when.
+
+`_options.py` explains how option classes are validated, and why they have two docstrings.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,9 @@ from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol._options import DURATION, Options, duration_ms
 
 Channel = Literal["mcp", "a2a"]
+"""A way to vote in which a program can act without a person, so that a request has to allow it explicitly."""
 _PEOPLE = {"ge": 1, "le": limits.APPROVERS_PER_REQUEST}
+"""Field metadata with the bounds of a number of people."""
 
 
 @dataclass(frozen=True, init=False)
@@ -50,7 +55,9 @@ class ApprovalConfig(Options):
     remind_ms: int | None = field(default=None, metadata=DURATION)
     escalate_ms: int | None = field(default=None, metadata=DURATION)
     escalate_to: tuple[str, ...] = ()
-    # Old releases only: they recorded a set of names in its iteration order, which this keeps for each such field.
+    # Old releases only: they recorded a set of names in its iteration order. For each field that was passed as a set,
+    # this keeps that order, so that `_runtime/compat/rule_order.py` can recognize their records. It is set on the
+    # instance; `ClassVar` only keeps it from being a field.
     _order_by_set: ClassVar[dict[str, tuple[str, ...]]] = {}
 
     @_compat.also_accepts(_compat.positional_options)
@@ -101,32 +108,34 @@ class ApprovalConfig(Options):
                 Default: never.
             escalate_to: names of the people or groups to escalate to.
         """
-        lists: dict[str, Any] = {"approvers": approvers, "channels": channels, "not_by": not_by}
-        lists["escalate_to"], order_by_set = escalate_to, {}
-        for name, value in lists.items():
+        names_by_field: dict[str, Any] = {"approvers": approvers, "channels": channels, "not_by": not_by}
+        names_by_field["escalate_to"], order_by_set = escalate_to, {}
+        for name, value in names_by_field.items():
             if isinstance(value, str):
                 raise InvalidOptionError(f"ApprovalConfig.{name}", f"must be a list of names, not the text {value!r}")
+            # A set's order can differ between processes, and a replay must see the same order, so sort it.
             if type(value) in (set, frozenset):
                 from osprotocol._values.identity.sets import in_order  # loads pydantic, which is slow to import
 
-                lists[name], order_by_set[name] = in_order(value), tuple(value)
+                names_by_field[name], order_by_set[name] = in_order(value), tuple(value)
         super().__init__(
             timeout_ms=duration_ms(timeout_ms, "ApprovalConfig.timeout_ms"),
             auto_approve_on_timeout=auto_approve_on_timeout,
-            approvers=tuple(lists["approvers"]),
+            approvers=tuple(names_by_field["approvers"]),
             required_approvals=required_approvals,
             reject_threshold=reject_threshold,
-            channels=tuple(lists["channels"]),
+            channels=tuple(names_by_field["channels"]),
             four_eyes=four_eyes,
-            not_by=tuple(name for name in lists["not_by"] if name is not None),
+            not_by=tuple(name for name in names_by_field["not_by"] if name is not None),
             remind_ms=duration_ms(remind_ms, "ApprovalConfig.remind_ms", least=1),
             escalate_ms=duration_ms(escalate_ms, "ApprovalConfig.escalate_ms", least=1),
-            escalate_to=tuple(lists["escalate_to"]),
+            escalate_to=tuple(names_by_field["escalate_to"]),
         )
         if order_by_set:
             vars(self)["_order_by_set"] = order_by_set
 
     def __post_init__(self) -> None:
+        """Remove duplicate names, and check their number."""
         for name in ("approvers", "not_by", "escalate_to"):
             unique = tuple(dict.fromkeys(getattr(self, name)))
             if len(unique) > limits.APPROVERS_PER_REQUEST:
@@ -162,4 +171,5 @@ class ApprovalConfigDict(TypedDict, total=False):
     escalateTo: Sequence[str]
 
 
+# Old releases only: keep the names that this module had in them importable.
 _compat.forward_old_names(__name__)

@@ -1,4 +1,8 @@
-"""The audit export: what people were asked, and who decided it."""
+"""The wire models of the audit export, which lists what people were asked and who decided it.
+
+`_services/audit_export.py` builds one `Decision` for each request. It is unrelated to the `Decision` that the engine's
+`decide` returns.
+"""
 
 from __future__ import annotations
 

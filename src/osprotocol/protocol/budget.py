@@ -1,4 +1,9 @@
-"""Budget: how much money and how many tokens a run may spend."""
+"""`Budget`, the option that limits a run's spending, and functions that validate and format amounts.
+
+Users pass US dollars. The engine counts them as integers, in billionths of a dollar, which this module calls *parts*
+(`PARTS`). These are unrelated to the parts that a step streams. In the functions, `option` is the name under which an
+error reports the value.
+"""
 
 from __future__ import annotations
 
@@ -55,6 +60,7 @@ class Budget(Options):
             tokens: the budget in language model tokens. Default: no limit on tokens.
         """
         super().__init__(
+            # Validate the amount, round it to whole units, and convert it back to dollars.
             usd=None if usd is None else parts_of(usd, "Budget.usd") / PARTS,
             tokens=None if tokens is None else count_of(tokens, "Budget.tokens"),
         )
@@ -74,7 +80,7 @@ def parts_of(usd: Any, option: str) -> int:
     Raises:
         InvalidOptionError: it is not a number, negative, or over SPENT_USD.
     """
-    from decimal import Decimal  # here, because it takes a while to import
+    from decimal import Decimal  # Imported here, because it is slow to import.
 
     # Only NaN differs from itself.
     is_number = isinstance(usd, int | float | Decimal) and not isinstance(usd, bool) and usd == usd
@@ -107,9 +113,9 @@ def dollars(usd: float) -> str:
 
 def spent_text(usd: float, tokens: int, budget_usd: float | None, budget_tokens: int | None) -> str:
     """Format the amounts spent and their budgets for people: ``$5.02 of $5.00, 1,200 tokens``."""
-    parts = []
+    phrases = []
     if usd or budget_usd is not None:
-        parts.append(dollars(usd) + ("" if budget_usd is None else f" of {dollars(budget_usd)}"))
+        phrases.append(dollars(usd) + ("" if budget_usd is None else f" of {dollars(budget_usd)}"))
     if tokens or budget_tokens is not None:
-        parts.append(f"{tokens:,}{'' if budget_tokens is None else f' of {budget_tokens:,}'} tokens")
-    return ", ".join(parts)
+        phrases.append(f"{tokens:,}{'' if budget_tokens is None else f' of {budget_tokens:,}'} tokens")
+    return ", ".join(phrases)

@@ -1,4 +1,11 @@
-"""Cancel: options for cancelling a run."""
+"""`Cancel`, the options for cancelling a run.
+
+The time limit of the cleanup defaults to ten seconds, but that default differs from an explicit ten seconds: only under
+the default do the retry delays of cleanup steps not count. Most of the code here preserves that difference through
+copies, pickles and JSON. A timeout that the user has set is called the `Cancel`'s *own* timeout.
+
+`_options.py` explains how option classes are validated, and why they have two docstrings.
+"""
 
 from __future__ import annotations
 
@@ -11,9 +18,11 @@ from osprotocol import _compat
 from osprotocol.protocol._options import DURATION, FUNCTION, Options, duration_ms
 
 _DEFAULT_TIMEOUT_MS: Final = int("10000")
-"""No literal is this object, so ``is`` tells the default from an equal limit that a program has written.
+"""The default time limit of the cleanup, which also serves as a sentinel.
 
-A `Cancel` without a limit holds this object. `dataclasses.replace` and `asdict` therefore pass the default on as such.
+``int("10000")`` creates an object that is not identical to any literal, so ``is`` distinguishes the default from a
+10000 that the user has written. A `Cancel` without its own timeout holds this very object, so `dataclasses.replace` and
+`asdict` pass it on as the default.
 """
 _OWN_TIMEOUT: Final = "hasOwnTimeout"
 """The name of `Cancel.has_own_timeout` in JSON, and of the feature by which a server announces that it accepts it."""
@@ -86,18 +95,23 @@ class Cancel(Options):
         )
 
     def __post_init__(self, has_own_timeout: bool) -> None:
+        """Set `has_own_timeout`, which is also true for any limit other than the default."""
         is_default = not has_own_timeout and self.graceful_timeout_ms == _DEFAULT_TIMEOUT_MS
         vars(self)["has_own_timeout"] = not is_default
         if is_default:
+            # Restore the sentinel, since JSON or a pickle yields only an equal number.
             vars(self)["graceful_timeout_ms"] = _DEFAULT_TIMEOUT_MS
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update(state)
-        self.__post_init__(state.get("has_own_timeout", False))  # a pickle of a release up to 0.5.0 lacks it
+        self.__post_init__(state.get("has_own_timeout", False))  # Pickles of releases up to 0.5.0 lack it.
 
     @property
     def _has_own_ten_seconds(self) -> bool:
-        """Whether only `has_own_timeout` tells its limit from the default. Releases up to 0.5.0 reject that field."""
+        """Whether the user has explicitly set the timeout to the default value.
+
+        Only then does the JSON need ``hasOwnTimeout``, which releases up to 0.5.0 reject.
+        """
         return vars(self)["has_own_timeout"] and self.graceful_timeout_ms == _DEFAULT_TIMEOUT_MS
 
     def to_wire(self) -> dict[str, Any]:

@@ -1,4 +1,8 @@
-"""Events, log lines and step records: what happened, in order."""
+"""The wire models for a run's history: events, log lines, streamed parts and step records.
+
+The module also has the models for workflows, workers, the results of bulk operations and pages of lists. In the models
+of the history, `key` is an operation's position in the run, such as ``3.2.1``.
+"""
 
 from __future__ import annotations
 
@@ -30,13 +34,14 @@ EventType = Literal[
     "saga.thread-abandoned", "saga.thread-ended",
     "record.accepted", "patch.taken", "callback.error", "state.published", "call.answered",
 ]  # fmt: skip
-"""What can happen to a run. A newer server may know more."""
+"""The types of events. A newer server may send others, so `Event.type` is not validated."""
 STEPS_RUNNING: Final = "steps.running"
-"""Type of the event that tells which steps have taken a while so far. It is only told; replay passes it by."""
+"""The type of the event in which a worker lists the steps that have been running for a while. A replay does not treat
+it as an operation."""
 STEPS_OVER = frozenset(
     ("run.claimed", "run.parked", "run.recovered", "run.retrying", "run.completed", "run.failed", "run.cancelled")
 )
-"""Types of events after which no step executes that did before."""
+"""The types of events after which no step that was running is still running."""
 
 
 class Event(Wire):
@@ -175,6 +180,7 @@ class WorkerInfo(Wire):
 
 
 CANCELLING = "cancelling; its cleanup is running or waiting for a worker"
+"""The `BulkResult.message`, and the terminal's text, for a run whose cancel has begun but not finished."""
 
 
 class BulkResult(Wire):
@@ -200,6 +206,7 @@ class Page(Wire, Generic[T]):
     items: tuple[T, ...]
     next_cursor: str | None = None
 
+    # A pydantic model normally iterates over its fields, so this override has another type.
     def __iter__(self) -> Iterator[T]:  # type: ignore[override]
         return iter(self.items)
 

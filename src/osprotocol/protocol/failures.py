@@ -1,4 +1,9 @@
-"""Failures: runs that failed, by reason; and the histogram of those that ended."""
+"""Groups failed runs by their reason, and defines the wire models for those groups and for the histogram of ended runs.
+
+Runs have the same *reason* if they have the same workflow, exception type and message, apart from data that varies from
+run to run. For example, ``order 17 not found`` and ``order 18 not found`` are shown as one failure, ``order … not
+found``. `_varying.py` decides what varies, and `_engine/views/failures.py` builds the reports.
+"""
 
 from __future__ import annotations
 
@@ -12,19 +17,22 @@ from osprotocol.protocol._varying import split_varying
 from osprotocol.protocol._wire import Instant, Wire
 
 COLUMNS = 48
-"""Of a histogram: half an hour each, in a day."""
+"""The default number of time buckets in a histogram. For one day, each is half an hour."""
 _READ_CHARACTERS = 4 * limits.ERROR_CHARACTERS
+"""How much of a message is examined. It is more than is shown, because varying data may take up much of it."""
 _ID_CHARACTERS = 12
 _ELSE = "…"
+"""Replaces a part of the message that differs between runs."""
 
 
 class Reason(NamedTuple):
     """Why a run failed.
 
     Attributes:
-        id: the same for all runs of a workflow that failed for it.
-        type: class name of the exception.
-        parts: its message without secrets. The odd ones, such as numbers, ids and names, may differ from run to run.
+        id: a short digest that is the same for all runs of a workflow that failed for this reason.
+        type: the class name of the exception.
+        parts: the message without secrets, in pieces. Those at even indexes are stable. Those at odd indexes, such as
+            numbers, ids and names, may differ from run to run.
     """
 
     id: str
@@ -32,7 +40,7 @@ class Reason(NamedTuple):
     parts: tuple[str, ...]
 
     def joined(self, other: Reason) -> Reason:
-        """This one, with a mark for each part that is another one there. Both have the same id."""
+        """Return this reason with ``…`` for each part that differs in `other`, which must have the same id."""
         if self.parts == other.parts:
             return self
         pairs = zip(self.parts, other.parts, strict=True)
@@ -40,23 +48,28 @@ class Reason(NamedTuple):
 
     @property
     def message(self) -> str:
-        """The parts in one text."""
+        """The parts as one text, truncated to the length of an error message."""
         return "".join(self.parts)[: limits.ERROR_CHARACTERS]
 
 
 def reason_of(run_id: str, workflow: str, type: str, message: str) -> Reason:
-    """Why a run failed. Its id is made of the workflow, the type and the message without the odd parts."""
+    """Return the reason of a failed run, given the class name (`type`) and the message of its error.
+
+    The reason's id is a digest of the workflow, the type and the stable parts of the message.
+    """
     text = redact_text(without_run_suffix(message, run_id), fully=True)[:_READ_CHARACTERS]
     parts = split_varying(" ".join(text.split()), type)
-    left = limits.ERROR_CHARACTERS
-    for place in range(0, len(parts), 2):
-        if len(parts[place]) >= left:
-            parts[place] = parts[place][:left]
-            del parts[place + 1 :]
+    # Truncate by the length of the stable parts, and count each varying part as one character. The cut, and so the id,
+    # then does not depend on how long the varying data is.
+    remaining = limits.ERROR_CHARACTERS
+    for index in range(0, len(parts), 2):
+        if len(parts[index]) >= remaining:
+            parts[index] = parts[index][:remaining]
+            del parts[index + 1 :]
             break
-        left -= len(parts[place]) + 1
-    told = "\0".join((workflow, type, *parts[::2]))
-    return Reason(digest(told.encode("utf-8", "replace"))[:_ID_CHARACTERS], type, tuple(parts))
+        remaining -= len(parts[index]) + 1
+    stable_text = "\0".join((workflow, type, *parts[::2]))
+    return Reason(digest(stable_text.encode("utf-8", "replace"))[:_ID_CHARACTERS], type, tuple(parts))
 
 
 class Failure(Wire):

@@ -1,4 +1,11 @@
-"""The bodies of the HTTP API, besides runs, requests and events."""
+"""The request and response bodies of the HTTP API that have no module of their own.
+
+A class whose name ends in ``Body`` is what a client sends. The server's routes (`server/routes/`) and the HTTP client
+(`_http/`) share these models, and their docstrings appear in the OpenAPI document. Unknown fields are rejected, so an
+older server rejects a field that you add to a body; `Me.features` lets a client find out what its server accepts.
+
+The field `notes` carries the type metadata of the body's values. ``PAGE_SIZE`` is in `_foundation/limits.py`.
+"""
 
 from __future__ import annotations
 
@@ -86,6 +93,7 @@ class ForkBody(Wire):
     after_step: str | None = None
 
 
+# The body of a rejection, and the base of `ApproveBody`.
 class VoteBody(ReasonBody):
     """Reject.
 
@@ -482,6 +490,7 @@ class BackfillBody(Wire):
     end: GivenInstant
 
 
+# The response to a request that starts several runs, such as a backfill.
 class RunIds(Wire):
     """The ids of the runs, including runs that had already started."""
 

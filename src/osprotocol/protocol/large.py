@@ -1,4 +1,8 @@
-"""LargeValue: the digest and size of a value that is stored apart from its records."""
+"""The wire model that refers to a large value, and the decoding of stored records that may have one.
+
+A value over 64 KiB is stored once, under its digest. A *record*, such as the JSON of an event, then holds only a
+placeholder with the value's digest, size and a short preview (`_values/large.py`).
+"""
 
 from __future__ import annotations
 
@@ -24,17 +28,23 @@ class LargeValue(Wire):
 
 
 def preview(text: str | None) -> tuple[Any, LargeValue | None]:
-    """What a record holds, with a preview in the place of a large value, and what to read that by.
+    """Decode a stored record, with the preview in place of a large value.
+
+    Returns:
+        The decoded data, and the reference by which the whole value can be read. The reference is None if the record
+        has no large value.
 
     Raises:
         CorruptDatabaseError: the record is damaged.
     """
-    data, found = decode(text), None if text is None else large_value_in(text)
-    if text is None or found is None:
+    data, reference = decode(text), None if text is None else large_value_in(text)
+    if text is None or reference is None:
         return data, None
+    # The placeholder is either the whole record or its last field.
     if is_placeholder(text):
         data = data["preview"]
     else:
-        last = next(reversed(data))
-        data[last] = data[last]["preview"]
-    return data, LargeValue(digest=found[0], size=found[1])
+        last_key = next(reversed(data))
+        data[last_key] = data[last_key]["preview"]
+    # `reference` is the (digest, size) tuple of `_values/large.py`, and not yet the wire model.
+    return data, LargeValue(digest=reference[0], size=reference[1])

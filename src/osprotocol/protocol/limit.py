@@ -1,4 +1,9 @@
-"""Limit: how many runs or steps may be unfinished at the same time, and how many may start within a period."""
+"""`Limit`, the option that limits the concurrency and the start rate of runs or steps.
+
+A run or try that counts against the concurrency limit holds a *slot*. This module only defines the option;
+`_engine/runs/admission.py` enforces it for runs, and `_engine/runs/step_admission.py` for steps. `_options.py` explains
+how option classes are validated, and why they have two docstrings.
+"""
 
 from __future__ import annotations
 
@@ -45,6 +50,7 @@ class Limit(Options):
     name: str | None = field(default=None, metadata={"min_length": 1, "max_length": limits.NAME_CHARACTERS})
     key: str | None = field(default=None, metadata={"max_length": limits.IDEMPOTENCY_KEY_CHARACTERS})
     when_full: WhenFull = "wait"
+    # The constructor puts a function that is passed as `key` here, so that the field `key` can be stored.
     key_of: Callable[..., Any] | None = field(default=None, metadata=FUNCTION)
 
     def __init__(
@@ -100,6 +106,7 @@ class Limit(Options):
     def __post_init__(self) -> None:
         if self.runs is None and self.starts is None:
             raise InvalidOptionError("Limit", "needs runs, or starts and per, or both")
+        # A `per_ms` of 0 means that no period was passed.
         if (self.starts is None) != (self.per_ms == 0):
             raise InvalidOptionError(
                 "Limit.starts", "needs per, and per needs starts: Limit(starts=60, per=60) is 60 a minute"

@@ -1,4 +1,4 @@
-"""Reach: where people get notifications."""
+"""The wire models for a person's or group's *reach*: the addresses at which they get notifications."""
 
 from __future__ import annotations
 

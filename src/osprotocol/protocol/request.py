@@ -1,4 +1,12 @@
-"""Request: a question to a person, and the answers to it."""
+"""The wire models for requests, in which a run asks people something, and for their answers.
+
+`Request` is what clients read. Its methods, such as `approve`, send an answer through the `_Responder` that the client
+has attached. `Approval` is the result that workflow code gets from `ctx.wait_for_approval`. Its hooks report truth
+tests and reads to `_observers.py`, so that the runtime can detect an ignored rejection.
+
+A *gate* is a request that was added to a run from outside. An *interrupt* is an input request from LangGraph's
+``interrupt()`` that also accepts approve and reject.
+"""
 
 from __future__ import annotations
 
@@ -63,7 +71,10 @@ class Delegation(Wire):
 
 
 class _Responder(Protocol):
-    """Sends the answers to a request to its run. The client that reads the request attaches one."""
+    """Sends the answers to a request to its run. The client attaches one when it reads the request.
+
+    `_client/responder.py` implements it. `seen` is `Request.seen`, and a `by` of None means the client's person.
+    """
 
     async def vote(
         self, approved: bool, reason: str | None, request_id: str, by: str | None, seen: str, *, value: Any = None
@@ -140,15 +151,21 @@ class Request(Wire):
     damaged: str | None = None
 
     _responder: _Responder | None = PrivateAttr(default=None)
+    """None if the request was not read with a client, and so cannot be answered."""
     _annex: str = PrivateAttr(default="")
-    """Of the answer to a gate, or of its payload."""
+    """For a gate, the type metadata of its answer, or else of its payload. `_client/gates.py` restores the result with
+    it."""
     _editable_annex: str = PrivateAttr(default="")
-    """Of a payload that approvers may change, for its form."""
+    """The type metadata of a payload that approvers may change. The console's form reads time zones from it."""
     _is_interrupt: ClassVar[bool] = False
-    """Whether it is an input that takes approve and reject. Copies keep this; JSON and `==` ignore it."""
+    """Whether the request is an interrupt, which also accepts approve and reject.
+
+    It is declared as a `ClassVar` so that pydantic does not make it a field, and `_as_interrupt` sets it in the
+    instance's ``__dict__``. Copies therefore keep it, while JSON and ``==`` ignore it.
+    """
 
     def _as_interrupt(self) -> Request:
-        """Make a new request an interrupt, and return it."""
+        """Mark this newly built request as an interrupt, in place, and return it."""
         vars(self)["_is_interrupt"] = True
         return self
 
@@ -228,15 +245,20 @@ class Request(Wire):
             AttachmentNotFoundError: the payload has no such file.
             InvalidOptionError: different files have that name.
         """
-        files = [one for one in attachments_in([self.payload, self.original]) if name in (one.name, one.sha256)]
+        files = [
+            attachment
+            for attachment in attachments_in([self.payload, self.original])
+            if name in (attachment.name, attachment.sha256)
+        ]
         if not files:
             raise AttachmentNotFoundError(self.run_id, self.id, name)
-        if len({one.sha256 for one in files}) > 1:
+        if len({attachment.sha256 for attachment in files}) > 1:
             raise InvalidOptionError("name", f"request {self.id} has several files named {name!r}; pass a sha256")
         return await self._answered_by.read_file(self.id, files[0])
 
     @property
     def _answered_by(self) -> _Responder:
+        """The attached responder. Raises `NoClientError` if there is none."""
         if self._responder is None:
             raise NoClientError(f"request {self.id} was not read with a client")
         return self._responder
@@ -264,7 +286,8 @@ class Approval(Wire, Generic[T]):
     outcome: ApprovalOutcome
     responses: tuple[Response, ...] = ()
     run_id: str = ""
-    if TYPE_CHECKING:  # code that has checked the outcome should not have to check the value too
+    # Type checkers see no None, because code that has checked the outcome should not have to check the value too.
+    if TYPE_CHECKING:
         value: T = None  # type: ignore[assignment]
     else:
         value: T | None = None
@@ -272,17 +295,20 @@ class Approval(Wire, Generic[T]):
     @property
     def people(self) -> tuple[str, ...]:
         """Everyone who voted, or on whose behalf someone voted. Pass it as ``not_by`` to the next approval."""
-        names = (name for one in self.responses for name in (one.by, one.on_behalf_of) if name is not None)
+        names = (
+            name for response in self.responses for name in (response.by, response.on_behalf_of) if name is not None
+        )
         return tuple(dict.fromkeys(names))
 
     def __bool__(self) -> bool:
         """Return True, even after a rejection. Test `approved` instead."""
         # It must stay true: released code such as `if approval and not approval.approved` would miss a rejection.
         if (observer := observer_by_id.get(id(self))) is not None:
+            # Frame 1 is the code that tests the approval.
             observer.on_truth_test(sys._getframe(1))
         return True
 
-    if not TYPE_CHECKING:  # or type checkers would accept any attribute
+    if not TYPE_CHECKING:  # Type checkers accept any attribute on a class with `__getattribute__`.
 
         def __getattribute__(self, name: str) -> Any:
             if name in _OBSERVED and (observer := observer_by_id.get(id(self))) is not None:
@@ -301,4 +327,5 @@ class Approval(Wire, Generic[T]):
 
 
 _OBSERVED = frozenset((*Approval.model_fields, "people", "require", "__dict__"))
-"""The public attributes of an approval, and the one through which pydantic serializes, prints and copies it."""
+"""The attributes whose access counts as reading an approval: the public ones, and ``__dict__``, through which pydantic
+serializes, prints and copies it."""

@@ -1,4 +1,7 @@
-"""Retry: how many times a failed step or run is retried, and with which delays."""
+"""`Retry`, the option that says how a failed step or run is retried, and the exception `RetryLater`.
+
+`_options.py` explains how option classes are validated, and why they have two docstrings.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,11 @@ _DEFAULTS: dict[str, Any] = {
     name: type("Default", (type(value),), {})(value)
     for name, value in {"backoff": "exponential", "max_delay_ms": _MAX_DELAY_MS, "jitter": _JITTER}.items()
 }
-"""Equal to the defaults, but distinct objects: they tell an argument that was left out from one that was written."""
+"""Sentinels for three arguments of `Retry`, by which ``is`` distinguishes an omitted argument from a passed one.
+
+Each is an instance of a new subclass of `str`, `int` or `float`, so it still equals the real default, and reads like it
+in the signature.
+"""
 
 
 class RetryLater(Exception):
@@ -46,7 +53,10 @@ class RetryLater(Exception):
 
     pause_limit = False
     _is_last = True
-    """Whether no retries are left. Only an instance that an earlier release has recorded uses this default."""
+    """Whether no retries are left, which the message then says. The runtime sets it when it catches the exception.
+
+    Old releases only: the class's default applies to an instance that they have recorded.
+    """
 
     def __init__(self, after: float | timedelta, *, pause_limit: bool = False) -> None:
         super().__init__(after)
@@ -54,7 +64,7 @@ class RetryLater(Exception):
         self._is_last = False
         if not isinstance(pause_limit, bool):
             raise InvalidOptionError("RetryLater.pause_limit", f"must be True or False, not {pause_limit!r:.60}")
-        if pause_limit:  # other instances are stored as earlier releases stored them
+        if pause_limit:  # Set only if true, so that other instances are stored as in earlier releases.
             self.pause_limit = True
 
     def __str__(self) -> str:
@@ -86,7 +96,9 @@ class Retry(Options):
     on_retry: Callable[[Exception, int], Any] | None = field(default=None, metadata=FUNCTION)
 
     _defaulted: ClassVar[frozenset[str]] = frozenset()
-    """Which of `backoff`, `max_delay_ms` and `jitter` the caller left out. Set for each instance, but not a field."""
+    """Which of `backoff`, `max_delay_ms` and `jitter` the caller omitted. It is set on the instance, but is not a
+    field. Old releases only: `_runtime/compat/first_release.py` gives these options the defaults of the first
+    release."""
 
     @_compat.also_accepts(_compat.positional_options)
     def __init__(
@@ -128,19 +140,20 @@ class Retry(Options):
             should_retry: called with the exception. If it returns False, there is no retry. May be async. Not stored.
             on_retry: called with the exception and the number of the retry, before the delay. May be async. Not stored.
         """
-        given: dict[str, Any] = {"backoff": backoff, "max_delay_ms": max_delay_ms, "jitter": jitter}
-        given = {name: value for name, value in given.items() if value is not _DEFAULTS[name]}
-        if "max_delay_ms" in given:
-            given["max_delay_ms"] = duration_ms(max_delay_ms, "Retry.max_delay_ms")
+        passed: dict[str, Any] = {"backoff": backoff, "max_delay_ms": max_delay_ms, "jitter": jitter}
+        passed = {name: value for name, value in passed.items() if value is not _DEFAULTS[name]}
+        if "max_delay_ms" in passed:
+            passed["max_delay_ms"] = duration_ms(max_delay_ms, "Retry.max_delay_ms")
         super().__init__(
             attempts=attempts,
             delay_ms=duration_ms(delay_ms, "Retry.delay_ms"),
             should_retry=should_retry,
             on_retry=on_retry,
-            **given,
+            **passed,
         )
-        object.__setattr__(self, "_defaulted", frozenset(_DEFAULTS.keys() - given.keys()))
-        if "backoff" in given and "max_delay_ms" not in given and (cap_s := self._reached_cap_s()):
+        object.__setattr__(self, "_defaulted", frozenset(_DEFAULTS.keys() - passed.keys()))
+        # Warn a user who has chosen a backoff, but may not know that the default cap cuts it short.
+        if "backoff" in passed and "max_delay_ms" not in passed and (cap_s := self._reached_cap_s()):
             _compat.warn(
                 f"Retry(backoff={self.backoff!r}) never waits longer than {cap_s:g} s, because of "
                 "the default max_delay_ms; pass max_delay_ms=None for no limit, or the limit that you want",
@@ -149,6 +162,7 @@ class Retry(Options):
 
     def _reached_cap_s(self) -> float | None:
         """Return `max_delay_ms` in seconds if it cuts the last delay short, and otherwise None."""
+        # The factor of the last delay. The exponent is bounded, because `attempts` can be a million.
         growth = {"none": 1, "linear": self.attempts, "exponential": 2 ** min(self.attempts - 1, 62)}[self.backoff]
         cap_ms = self.max_delay_ms
         return cap_ms / 1_000 if cap_ms is not None and self.delay_ms * growth > cap_ms else None

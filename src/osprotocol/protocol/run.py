@@ -1,4 +1,9 @@
-"""The six statuses of a run, and `RunOptions`: what a start or a decorator can choose for a run."""
+"""`RunStatus`, the six statuses of a run, and `RunOptions`, which a decorator or a start chooses for a run.
+
+`_options.py` explains how option classes are validated, and why they have two docstrings. Options are stored and sent
+as JSON, and earlier releases reject keys that they do not know, so `RunOptions.to_wire` omits a newer option unless it
+is set. ``import osprotocol`` must stay fast, so this module avoids slow imports.
+"""
 
 from __future__ import annotations
 
@@ -27,18 +32,18 @@ from osprotocol.protocol.timeout import Timeout, TimeoutDict
 class RunStatus(StrEnum):
     """The status of a run."""
 
-    # in: start(). out: a worker that claims it, cancel. A crash changes nothing, the row waits.
+    # From the start until a worker claims the run, or it is cancelled. A crash changes nothing.
     PENDING = "pending"
-    # in: a claim, an answer, a resume. out: everything. A crash: the next worker replays it from its journal.
+    # After a claim, an answer or a resume. Any status can follow. After a crash, the next worker replays the journal.
     IN_PROGRESS = "in-progress"
-    # in: the attempt, when only people can move it; a settled pause. out: answer, expiry, resume, cancel, a timer.
-    # A crash changes nothing, nobody need hold it.
+    # Only people can move the run, or a pause has taken effect. An answer, an expiry, a resume, a cancel or a timer
+    # ends this. A crash changes nothing, because no worker needs to hold the run.
     AWAITING = "awaiting"
-    # in: the attempt's return. out: never.
+    # Final: the workflow's function has returned.
     COMPLETED = "completed"
-    # in: an error with no retry left, a timeout. out: never; retry() starts a new run.
+    # Final: an error or a timeout, with no retry left. `retry()` starts a new run.
     FAILED = "failed"
-    # in: the end of the cleanup, its deadline, a forced cancel. out: never.
+    # Final: the cleanup has ended or run out of time, or the cancel was forced.
     CANCELLED = "cancelled"
 
     @classmethod
@@ -54,15 +59,16 @@ class RunStatus(StrEnum):
 
 
 def _is_uuid(value: object) -> bool:
-    uuid = sys.modules.get("uuid")  # slow to import, and loaded if there is a UUID
+    uuid = sys.modules.get("uuid")  # The module is slow to import, and already loaded if a UUID exists.
     return uuid is not None and isinstance(value, uuid.UUID)
 
 
 if TYPE_CHECKING:
     from uuid import UUID
 
-    import typing_extensions  # not at run time: importing osprotocol loads no other package
+    import typing_extensions  # Not at run time, where importing osprotocol must load no other package.
 
+    # Both stand for the workflow's result type. Only `typing_extensions` supports `default` on Python 3.11.
     _R_contra = typing_extensions.TypeVar("_R_contra", contravariant=True, default=Any)
     _R = typing_extensions.TypeVar("_R", default=Any)
 
@@ -74,12 +80,15 @@ if TYPE_CHECKING:
         @property
         def cursor(self) -> Any: ...
 
+    # Type checkers see a union. At run time, pydantic needs a class for `isinstance`, which is defined below.
     Connection: TypeAlias = _Executes | _HasCursor
 else:
     _R_contra = TypeVar("_R_contra", contravariant=True)
     _R = TypeVar("_R")
 
     class _Connections(type(Protocol)):
+        """The metaclass that makes any object with `execute` or `cursor` an instance of `Connection`."""
+
         def __instancecheck__(cls, value: object) -> bool:
             # From Python 3.12, a `Protocol` does not see through `django.db.connection`, which is a proxy.
             return hasattr(value, "execute") or hasattr(value, "cursor")
@@ -93,8 +102,12 @@ else:
 
 
 _UNSTORABLE = re.compile(r"[\x00\ud800-\udfff]")
-_NEWER = ("by", *_compat.NEWER_OPTIONS.values())  # 0.1 also rejects `by`
+"""The characters that a database cannot store in text: NUL and lone surrogates."""
+_NEWER = ("by", *_compat.NEWER_OPTIONS.values())  # Release 0.1 also rejects `by`.
+"""The JSON keys that some earlier release rejects, and that `RunOptions.to_wire` therefore omits unless they are
+set."""
 _NOT_IN_NAMES = re.compile(r"[\x00-\x1f\ud800-\udfff]")
+"""The characters that a person's name may not contain: control characters and lone surrogates."""
 FINAL_STATUSES = frozenset((RunStatus.COMPLETED, RunStatus.FAILED, RunStatus.CANCELLED))
 
 
@@ -232,8 +245,10 @@ class RunOptions(Options, Generic[_R_contra]):
         problem = _problem_of_labels(self.labels)
         if problem is not None:
             raise InvalidOptionError("RunOptions.labels", problem)
-        names = self.inherited_labels
-        if names and (set(names) - self.labels.keys() or len("".join(names)) > limits.INHERITED_CHARACTERS):
+        inherited_names = self.inherited_labels
+        if inherited_names and (
+            set(inherited_names) - self.labels.keys() or len("".join(inherited_names)) > limits.INHERITED_CHARACTERS
+        ):
             problem = f"must name labels of the run, in at most INHERITED_CHARACTERS = {limits.INHERITED_CHARACTERS}"
             raise InvalidOptionError("RunOptions.inherited_labels", problem)
         for option, moment in (("start_at", self.start_at), ("expires", self.expires)):
@@ -242,7 +257,8 @@ class RunOptions(Options, Generic[_R_contra]):
         if isinstance(self.expires, timedelta):
             duration_ms(self.expires, "expires", least=1)
         elif self.expires is not None and 0 < self.expires.timestamp() * 1_000 <= limits.DURATION_MS:
-            # In JSON, "90" is read as 90 seconds after 1970.
+            # So early a date is a mistake: in JSON, pydantic reads "90" as 90 seconds after 1970, and not as a
+            # duration.
             raise InvalidOptionError("expires", f"is in {self.expires.year}; in JSON, write a duration as 'PT90S'")
         if self.queue is not None:
             check_queue(self.queue, "queue")
@@ -258,12 +274,16 @@ class RunOptions(Options, Generic[_R_contra]):
         """Return the options as JSON data. Newer ones are omitted unless set, because earlier releases reject them."""
         wire = super().to_wire()
         if self.cancel is not None:
+            # Pydantic serializes only fields, and `Cancel.to_wire` may add ``hasOwnTimeout``.
             wire["cancel"] = self.cancel.to_wire()
         return {name: value for name, value in wire.items() if name not in _NEWER or value not in (None, [])}
 
     @property
     def _has_own_ten_seconds(self) -> bool:
-        """Whether its JSON has ``cancel.hasOwnTimeout``, which releases up to 0.5.0 reject."""
+        """Whether the cleanup's timeout is explicitly set to its default value.
+
+        The JSON then has ``cancel.hasOwnTimeout``, which releases up to 0.5.0 reject.
+        """
         return self.cancel is not None and self.cancel._has_own_ten_seconds
 
     def _with_default_cleanup_timeout(self) -> RunOptions[_R_contra]:
@@ -335,6 +355,7 @@ def refuse_connection(options: RunOptions | None) -> None:
 
 
 def _problem_of_starters(names: tuple[str, ...]) -> str | None:
+    """Return what is wrong with the names in `RunOptions.by`; None if they are valid."""
     if not 0 < len(names) <= limits.APPROVERS_PER_REQUEST:
         return f"must be 1 to APPROVERS_PER_REQUEST = {limits.APPROVERS_PER_REQUEST} names, not {len(names)}"
     for name in names:
@@ -344,6 +365,7 @@ def _problem_of_starters(names: tuple[str, ...]) -> str | None:
 
 
 def _problem_of_labels(labels: Mapping[str, str]) -> str | None:
+    """Return what is wrong with a run's labels; None if they are valid."""
     if len(labels) > limits.LABELS_PER_RUN:
         return f"{len(labels)} labels are over the limit LABELS_PER_RUN = {limits.LABELS_PER_RUN}"
     for name, value in labels.items():
@@ -360,4 +382,5 @@ def no_options() -> RunOptions:
     return RunOptions()
 
 
+# Old releases only: keep the names that this module had in them importable.
 _compat.forward_old_names(__name__)

@@ -1,4 +1,4 @@
-"""Schedule: the state of a schedule, which starts runs at given times."""
+"""The wire model for the state of a schedule, which starts runs at given times. Each such time is a *tick*."""
 
 from __future__ import annotations
 
@@ -8,7 +8,9 @@ from osprotocol.protocol._wire import Instant, Wire
 
 Overlap = Literal["skip", "allow", "cancel"]
 EVERY = "every "
+"""The prefix of a rule that is an interval in seconds, such as ``every 90``, and not a cron expression."""
 _UNITS = (("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1))
+"""The suffix of each unit and its length in seconds, largest first."""
 
 
 class ScheduleInfo(Wire):
@@ -57,7 +59,7 @@ class ScheduleInfo(Wire):
 
     @property
     def warning(self) -> str | None:
-        """What blocks the schedule, or its `problem`, phrased like `problem`; None if it is starting its runs."""
+        """Why the schedule starts no runs, as the rest of a sentence that begins with its name; None if it does."""
         if self.is_blocked:
             return f"skipped {self.skipped_in_a_row:,} runs in a row, because run {self.skipped_for} has not ended"
         return self.problem

@@ -1,4 +1,7 @@
-"""Snapshot: the state of a run."""
+"""`RunSnapshot`, the public view of a run's state at one moment, and the wire models that it consists of.
+
+`_lifecycle/snapshot.py` builds a snapshot from the stored `RunState`. Clients and the HTTP API return it.
+"""
 
 from __future__ import annotations
 
@@ -122,7 +125,7 @@ class Spending(Wire):
 
 
 def in_words(name: str) -> str:
-    """The name of a workflow as people write it: ``renew_subscription`` is ``Renew subscription``."""
+    """Return a workflow's name as a title: ``renew_subscription`` becomes ``Renew subscription``."""
     words = name.replace("_", " ").strip()
     return words[:1].upper() + words[1:] or name
 
@@ -153,7 +156,8 @@ class RunSnapshot(Wire):
 
     id: str
     workflow: str
-    title: str = Field(default_factory=lambda known: in_words(known.get("workflow", "")))
+    # Pydantic passes the factory the fields that it has validated so far, so `workflow` must come first.
+    title: str = Field(default_factory=lambda fields: in_words(fields.get("workflow", "")))
     version: str | None = None
     status: RunStatus
     progress: ExecutionProgress = Field(default_factory=ExecutionProgress)

@@ -1,4 +1,7 @@
-"""Statistics: counts of all runs and requests."""
+"""The wire models for the counts of runs and requests, in total and for each workflow.
+
+A failed run *continues as another run* if it has been retried or forked.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Timeout: how long an attempt may take, and what happens then."""
+"""`Timeout`, the option that says how long an attempt of a run or step may take, and what happens then.
+
+`_options.py` explains how option classes are validated, and why they have two docstrings.
+"""
 
 from __future__ import annotations
 

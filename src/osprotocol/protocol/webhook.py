@@ -1,4 +1,7 @@
-"""Webhooks, which notify other systems of events."""
+"""The wire models for outgoing webhooks, through which a server posts the events of runs to other systems.
+
+A class whose name ends in ``Body`` is what a client sends; the others are responses.
+"""
 
 from __future__ import annotations
 
@@ -88,6 +91,7 @@ class ResumeWebhookBody(Wire):
     skip: bool = False
 
 
+# This asks for a redelivery of webhook messages. It is unrelated to the replay of a run.
 class ReplayBody(Wire):
     """Send messages again.
 
