@@ -25,7 +25,7 @@ VALUE_FIELDS = ("input", "result", "value")
 
 
 def whole_bytes(holder: Holder) -> int:
-    """The size of the large value that programs get whole; 0 if there is none, or if it stays a preview."""
+    """Return the size of the large value to load into the model; 0 if there is none, or if it is over 1 MiB."""
     return holder.large.size if holder.large is not None and holder.large.size <= MAX_INLINE_BYTES else 0
 
 
@@ -47,7 +47,7 @@ def _replaced(record: dict[str, Any], value: Any) -> dict[str, Any]:
 
 
 def with_damage(holder: Holder, damage: CorruptDatabaseError) -> Holder:
-    """A copy that reports its value as unreadable, so that the preview is not taken for the value."""
+    """Return a copy of the model that reports its value as unreadable, so that the preview is not mistaken for it."""
     if isinstance(holder, Event):
         return holder.model_copy(update={"data": {"damaged": str(damage)}})
     if isinstance(holder, StepRecord):

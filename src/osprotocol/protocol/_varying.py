@@ -110,6 +110,7 @@ def _varying(text: str, start: int, end: int, heading: str) -> Iterator[tuple[in
 
 
 def _tells_cause(text: str, match: re.Match[str], content: str, heading: str) -> bool:
+    """Return whether a quoted text identifies the cause, as opposed to being data. `content` lacks the quotes."""
     if "://" in content or _SENTENCE.match(content) or _BEFORE_CODE.search(_before(text, match)):
         return True
     if text[match.end() : match.end() + 1] == ":" and "{" in text[: match.start()]:

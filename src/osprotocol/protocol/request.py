@@ -171,6 +171,7 @@ class Request(Wire):
 
     @property
     def _redaction_schema(self) -> dict[str, Any] | None:
+        """The schema that declares the secret fields: `schema_`, merged with the secrets of the stored values."""
         return merge_secrets_schemas(self.schema_, *self._annexes)
 
     @property
