@@ -1,9 +1,17 @@
-"""The calls, names and module paths of earlier releases that later ones replaced.
+"""Keeps the calls, names and module paths of earlier releases working.
 
-A waiting run replays its code, so these forms are never removed. Each one keeps its original
-meaning, and emits a `DeprecationWarning` that names today's form. Type checkers see none of them.
+A waiting run replays the code that it was started with, so these *old forms* are never removed. Each keeps its original
+meaning, and emits a `DeprecationWarning` that names the current form. Type checkers see none of them. The rest of the
+package uses this module in four ways:
 
-Every layer has old forms, so this module is below them all and looks up what it needs of them by name.
+- `@also_accepts(old_form)` adds an old signature to a function. The old form's first parameter, `today`, is the current
+  function.
+- Functions such as `duration_of` and `start_arguments` translate old arguments when called explicitly.
+- `@with_members(OldX)` adds removed methods and properties to a class.
+- `forward_old_names`, `forward_moved_names` and `_MovedModules` resolve names and modules that have moved.
+
+Every layer has old forms, so this module is below them all. It cannot import them, and looks up what it needs by name
+with `_find`.
 """
 
 from __future__ import annotations
@@ -31,15 +39,16 @@ F = TypeVar("F", bound=Callable[..., Any])
 Today = Callable[..., Any]
 
 MISSING: Any = object()
+"""The default of a parameter for which "not passed" has to be distinguished from None."""
 RETRY_DEFAULTS: Mapping[str, Any] = {"backoff": "none", "max_delay_ms": None, "jitter": 0.0}
-"""The defaults of `Retry` in 376b92e, where today's differ."""
+"""The defaults of `Retry` in early 0.1 (commit 376b92e), where they differ from the current ones."""
 NEWER_OPTIONS: Mapping[str, str] = {"inherited_labels": "inheritedLabels", "queue": "queue", "expires": "expires"}
 """The fields of `RunOptions` that release 0.2.0 rejects, with their names in JSON."""
 _IMPORTING = "<frozen importlib._bootstrap"
 
 
 def warn(message: str, category: type[Warning]) -> None:
-    """Emit a warning at the line that called into osprotocol."""
+    """Emit a warning that points at the line of user code that called into osprotocol."""
     frame, level = sys._getframe(), 1
     while frame.f_back is not None:
         if package_of(module_of(frame)) == "osprotocol":
@@ -63,13 +72,17 @@ def _find(path: str) -> Any:
 
 
 def also_accepts(old_form: Callable[..., Any]) -> Callable[[F], F]:
-    """Send the calls that do not fit a function's signature to `old_form`, with the function as its first argument."""
+    """Return a decorator that passes the calls that do not fit a function's signature to `old_form`.
+
+    `old_form` gets the decorated function as its first argument, followed by the arguments of the call.
+    """
 
     def decorate(today: F) -> F:
         def call(*args: Any, **kwargs: Any) -> Any:
             try:
                 return today(*args, **kwargs)
             except TypeError as error:
+                # If the traceback goes deeper than this frame, the signature did fit and the body raised the error.
                 was_entered = error.__traceback__ is not None and error.__traceback__.tb_next is not None
                 if was_entered or not _fits(old_form, today, *args, **kwargs):
                     raise
@@ -79,6 +92,7 @@ def also_accepts(old_form: Callable[..., Any]) -> Callable[[F], F]:
             return await call(*args, **kwargs)
 
         wrapper: Any = functools.wraps(today)(call_async if inspect.iscoroutinefunction(today) else call)
+        # `tests/releases/surface.py` reads this, to check that released signatures still work.
         wrapper.__old_form__ = functools.partial(old_form, today)
         return cast(F, wrapper)
 
@@ -86,6 +100,7 @@ def also_accepts(old_form: Callable[..., Any]) -> Callable[[F], F]:
 
 
 def _fits(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> bool:
+    """Return whether a function's signature accepts these arguments."""
     try:
         inspect.signature(function).bind(*args, **kwargs)
     except TypeError:
@@ -94,24 +109,33 @@ def _fits(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> bool:
 
 
 def positional_options(today: Today, self: Any, first: Any, /, *rest: Any, **named: Any) -> None:
-    """The fields of `Retry`, `Timeout`, `Cancel`, `ApprovalConfig` and `RunOptions` by position."""
-    kind, values = today.__qualname__.partition(".")[0], (first, *rest)
-    _find("protocol._options.reject_dict")(first, kind, f"argument of {kind}")
-    count = {"Retry": 7, "Timeout": 4, "Cancel": 5, "ApprovalConfig": 5, "RunOptions": 8}[kind]
-    given = dict(zip(list(inspect.signature(today).parameters)[1 : count + 1], values, strict=False))
-    if len(values) > count:
-        raise TypeError(f"{kind}() got too many positional arguments; pass them by name")
-    defaults = RETRY_DEFAULTS if kind == "Retry" else {}
-    implied = {name: value for name, value in defaults.items() if name not in given | named}
-    today(self, **given, **named, **implied)
-    shown = [f"{name}=..." for name in given | named] + [f"{name}={value!r}" for name, value in implied.items()]
-    _deprecated(f"{kind}() with positional arguments", f"{kind}({', '.join(shown)})")
+    """Accept the fields of `Retry`, `Timeout`, `Cancel`, `ApprovalConfig` or `RunOptions` by position.
+
+    `today` is the class's ``__init__``. A `Retry` that is written this way also gets the old defaults.
+    """
+    class_name, values = today.__qualname__.partition(".")[0], (first, *rest)
+    _find("protocol._options.reject_dict")(first, class_name, f"argument of {class_name}")
+    # The number of fields that each class accepted by position.
+    max_positional = {"Retry": 7, "Timeout": 4, "Cancel": 5, "ApprovalConfig": 5, "RunOptions": 8}[class_name]
+    positional_by_name = dict(
+        zip(list(inspect.signature(today).parameters)[1 : max_positional + 1], values, strict=False)
+    )
+    if len(values) > max_positional:
+        raise TypeError(f"{class_name}() got too many positional arguments; pass them by name")
+    defaults = RETRY_DEFAULTS if class_name == "Retry" else {}
+    implied = {name: value for name, value in defaults.items() if name not in positional_by_name | named}
+    today(self, **positional_by_name, **named, **implied)
+    shown = [f"{name}=..." for name in positional_by_name | named] + [
+        f"{name}={value!r}" for name, value in implied.items()
+    ]
+    _deprecated(f"{class_name}() with positional arguments", f"{class_name}({', '.join(shown)})")
 
 
 def approval_arguments(positional: tuple[Any, ...], config: Any, payload: Any) -> tuple[Any, Any]:
     """Return the config and payload of ``wait_for_approval(message, config, payload)``."""
     first, *rest = positional
     is_config = first is None or isinstance(first, _find("protocol.approval.ApprovalConfig"))
+    # After the config, one more positional argument is allowed, unless the payload was passed by name.
     if not is_config or config is not None or len(rest) > (payload is None):
         raise TypeError("wait_for_approval() takes only the message by position; pass the other arguments by name")
     _deprecated("wait_for_approval(message, config, payload)", "wait_for_approval(message, config=..., payload=...)")
@@ -119,7 +143,7 @@ def approval_arguments(positional: tuple[Any, ...], config: Any, payload: Any) -
 
 
 def approval_gate(today: Today, self: Any, message: str, first: Any, /, *rest: Any, **named: Any) -> Any:
-    """``execution.wait_for_approval(message, config, payload)``."""
+    """Accept ``execution.wait_for_approval(message, config, payload)``."""
     config, payload = approval_arguments((first, *rest), named.pop("config", None), named.pop("payload", None))
     return today(self, message, config=config, payload=payload, **named)
 
@@ -133,7 +157,7 @@ def input_timeout(timeout_ms: Any, timeout: Any = None) -> timedelta | None:
 
 
 def input_gate(today: Today, self: Any, prompt: str, type: Any = str, timeout_ms: Any = None) -> Any:
-    """``execution.wait_for_input(prompt, type, timeout_ms)``."""
+    """Accept ``execution.wait_for_input(prompt, type, timeout_ms)``."""
     return today(self, prompt, type, timeout=input_timeout(timeout_ms))
 
 
@@ -150,7 +174,7 @@ def duration_of(call: str, duration: Any, ms: Any) -> Any:
 
 
 def advance(today: Today, self: Any, duration: Any = MISSING, *, ms: Any = None) -> Any:
-    """``clock.advance(ms=...)``."""
+    """Accept ``clock.advance(ms=...)``."""
     return today(self, duration_of("clock.advance", duration, ms))
 
 
@@ -159,7 +183,7 @@ def _milliseconds(value: Any, option: str, least: int = 0) -> timedelta:
 
 
 def pop_first(call: str, name: str, named: dict[str, Any]) -> Any:
-    """Take a first argument that was passed by name out of the keyword arguments."""
+    """Remove and return the keyword argument `name`, for a first parameter that has become positional-only."""
     if name not in named:
         raise TypeError(f"{call}() missing 1 required positional argument: {name!r}")
     _deprecated(f"{call}({name}=...)", f"{call}({name}, ...) with the {name} by position")
@@ -167,13 +191,16 @@ def pop_first(call: str, name: str, named: dict[str, Any]) -> Any:
 
 
 def first_by_name(today: Today, /, *instance: Any, **named: Any) -> Any:
-    """``run(workflow=...)``, ``client.create_run(workflow=...)`` and ``flow(ctx=...)``."""
+    """Accept ``run(workflow=...)``, ``client.create_run(workflow=...)`` and ``flow(ctx=...)``.
+
+    `instance` holds ``self`` for a method, and is empty for a function.
+    """
     name = list(inspect.signature(today).parameters)[len(instance)]
     return today(*instance, pop_first(today.__qualname__, name, named), **named)
 
 
 def default_for_none(value: T | None, default: T, call: str, name: str) -> T:
-    """Return the value of an option whose default was None."""
+    """Return `value`, or `default` with a warning if it is None, for an option whose old default was None."""
     if value is not None:
         return value
     _deprecated(f"{call}({name}=None)", f"{call}() without {name}")
@@ -181,7 +208,7 @@ def default_for_none(value: T | None, default: T, call: str, name: str) -> T:
 
 
 def connect_hooks(today: Today, url: Any = None, **settings: Any) -> Any:
-    """``connect(clock=..., ids=..., linger_ms=...)``."""
+    """Accept ``connect(clock=..., ids=..., linger_ms=...)``."""
     hooks = {name: settings.pop(name, None) for name in ("clock", "ids", "linger_ms")}
     if not _fits(today, url, **settings):
         return today(url, **settings)  # raises Python's own TypeError
@@ -191,7 +218,7 @@ def connect_hooks(today: Today, url: Any = None, **settings: Any) -> Any:
 
 
 def testing_url(today: Today, **settings: Any) -> Any:
-    """``testing.connect(url=None)``. Any other URL was one of Restate."""
+    """Accept ``testing.connect(url=None)``. Any other URL was for the removed Restate engine, and is rejected."""
     if settings.pop("url", None) is not None:
         raise errors.InvalidOptionError("url", "was for the Restate engine, which is gone; leave it out, or use path=")
     client = today(**settings)
@@ -205,26 +232,27 @@ def testing_url(today: Today, **settings: Any) -> Any:
 def start_arguments(
     workflow: Any, args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> tuple[Any, tuple[Any, ...], dict[str, Any]]:
-    """Return the run options and arguments of a start that may have the form ``(input, options)``.
+    """Return ``(run options, args, kwargs)`` for a start that may have the old form ``start(input, options)``.
 
-    Workflows had at most one parameter then. Any other call is returned unchanged, and keeps today's error.
+    In that form, a workflow has at most one parameter. Any other call is returned unchanged, with the workflow's own
+    options, so that it is validated as usual.
     """
     unchanged = workflow.run_options, args, kwargs
     parameters = workflow.parameters
-    given = _bind_old_start(parameters, args, kwargs) if workflow._has_old_forms else None
-    if given is None:
+    old_arguments = _bind_old_start(parameters, args, kwargs) if workflow._has_old_forms else None
+    if old_arguments is None:
         return unchanged
-    options = given.get("options")
+    options = old_arguments.get("options")
     if options is not None:
         if not isinstance(options, type(workflow.run_options)):
             return unchanged
         if workflow.run_options is not _find("protocol.run.no_options")():
             problem = "cannot be combined with with_options(); pass all of them there"
             raise errors.InvalidOptionError("options", problem)
-    positional = _old_input(parameters, given)
+    positional = _old_input(parameters, old_arguments)
     if positional is None:
         return unchanged
-    _warn_of_old_start(workflow, given, positional)
+    _warn_of_old_start(workflow, old_arguments, positional)
     return options or workflow.run_options, positional, {}
 
 
@@ -234,6 +262,7 @@ def _bind_old_start(parameters: Any, args: tuple[Any, ...], kwargs: dict[str, An
     has_other_arguments = len(args) > len(old_names) or kwargs.keys() - old_names[len(args) :]
     if len(parameters._names) > 1 or has_other_arguments:
         return None
+    # A call that is also valid in the current form keeps its current meaning.
     if not args:
         is_valid_today = tuple(kwargs) == parameters._names or (not kwargs and parameters._defaults)
         if is_valid_today:
@@ -241,19 +270,22 @@ def _bind_old_start(parameters: Any, args: tuple[Any, ...], kwargs: dict[str, An
     return dict(zip(old_names, args, strict=False)) | kwargs
 
 
-def _old_input(parameters: Any, given: dict[str, Any]) -> tuple[Any, ...] | None:
-    """Return today's arguments for the old `input`, whose default was None; None if the workflow cannot take it."""
+def _old_input(parameters: Any, old_arguments: dict[str, Any]) -> tuple[Any, ...] | None:
+    """Return the positional arguments that correspond to the old `input`; None if the workflow cannot take it.
+
+    `input` defaulted to None, which passed None to a required parameter and left an optional one at its default.
+    """
     is_required = bool((parameters.schema or {}).get("required"))
-    if not given:
+    if not old_arguments:
         return (None,) if is_required and _accepts_none(parameters) else None
-    if given.get("input") is None:
+    if old_arguments.get("input") is None:
         return (None,) if is_required else ()
-    return (given["input"],) if parameters._names else None
+    return (old_arguments["input"],) if parameters._names else None
 
 
-def _warn_of_old_start(workflow: Any, given: dict[str, Any], args: tuple[Any, ...]) -> None:
-    form = f"with ({', '.join(given)})" if given else "without its argument"
-    flow = workflow.name if given.get("options") is None else f"{workflow.name}.with_options(options)"
+def _warn_of_old_start(workflow: Any, old_arguments: dict[str, Any], args: tuple[Any, ...]) -> None:
+    form = f"with ({', '.join(old_arguments)})" if old_arguments else "without its argument"
+    flow = workflow.name if old_arguments.get("options") is None else f"{workflow.name}.with_options(options)"
     shown = ["None" if value is None else workflow.parameters._names[0] for value in args]
     _deprecated(
         f"starting {workflow.name!r} {form}",
@@ -282,13 +314,18 @@ def pop_connect_settings(workflow: Any, args: tuple[Any, ...], kwargs: dict[str,
     """Take the settings of ``run(workflow, input, options, **settings)`` out of the keyword arguments."""
     if not workflow._has_old_forms:
         return {}
-    names = workflow.parameters._names
-    unfilled = () if args or "input" in kwargs else names
-    known = ("url", "worker", "concurrency", "durability", "log_level", "clock", "ids", "linger_ms", "token")
-    found = [name for name in known if name in kwargs and name not in unfilled and len(names) <= 1]
-    if found:
-        _deprecated(f"run(workflow, {found[0]}=...)", "OSP_URL, or 'async with connect(...)' and workflow.start(...)")
-    return {name: kwargs.pop(name) for name in found}
+    parameter_names = workflow.parameters._names
+    # A keyword such as `url` is the workflow's own argument if its parameter has that name and is not yet filled.
+    unfilled = () if args or "input" in kwargs else parameter_names
+    setting_names = ("url", "worker", "concurrency", "durability", "log_level", "clock", "ids", "linger_ms", "token")
+    passed_settings = [
+        name for name in setting_names if name in kwargs and name not in unfilled and len(parameter_names) <= 1
+    ]
+    if passed_settings:
+        _deprecated(
+            f"run(workflow, {passed_settings[0]}=...)", "OSP_URL, or 'async with connect(...)' and workflow.start(...)"
+        )
+    return {name: kwargs.pop(name) for name in passed_settings}
 
 
 # -------------------------------------------------------------------- members
@@ -307,7 +344,7 @@ def with_members(old: type) -> Callable[[T], T]:
 
 
 class OldClient:
-    """Members of `Client`."""
+    """The removed members of `Client`."""
 
     async def list(self: Any, **filter: Any) -> Any:
         _deprecated("client.list()", "client.runs()")
@@ -315,7 +352,11 @@ class OldClient:
 
 
 class OldListing:
-    """``client.requests()`` was a coroutine, so a task can drive it. No warning: `asyncio.gather` calls these too."""
+    """Gives `Listing` the methods of a coroutine, because ``client.requests()`` returned one in earlier releases.
+
+    Old code can thus still pass the result to `asyncio.create_task`. There is no warning, because `asyncio.gather`
+    calls these methods for current code too.
+    """
 
     def send(self: Any, value: Any) -> Any:
         return _drive(self, "send", value)
@@ -329,16 +370,18 @@ class OldListing:
 
 
 def _drive(listing: Any, method: str, *arguments: Any) -> Any:
-    # A listing can be awaited many times, even at once.
-    reading_by_task, task = vars(listing).setdefault("_reading_by_task", {}), asyncio.current_task()
-    reading = reading_by_task.pop(task, None) or listing.__await__()
-    awaited = getattr(reading, method)(*arguments)
-    reading_by_task[task] = reading
+    """Call ``send`` or ``throw`` on the generator with which the current task awaits a listing."""
+    # A listing can be awaited many times, even concurrently, so each task has its own generator. That is put back only
+    # if it yields; once it has finished, the call raises and the entry stays removed.
+    generator_by_task, task = vars(listing).setdefault("_reading_by_task", {}), asyncio.current_task()
+    generator = generator_by_task.pop(task, None) or listing.__await__()
+    awaited = getattr(generator, method)(*arguments)
+    generator_by_task[task] = generator
     return awaited
 
 
 class OldClock:
-    """Members of `VirtualClock`."""
+    """The removed members of `VirtualClock`."""
 
     @property
     def next_timer(self: Any) -> datetime | None:
@@ -348,7 +391,7 @@ class OldClock:
 
 
 class OldWorkflow:
-    """Members of `Workflow`, for its only parameter."""
+    """The removed members of `Workflow`, which assume that a workflow has at most one parameter."""
 
     @property
     def has_input(self: Any) -> bool:
@@ -378,13 +421,14 @@ class OldWorkflow:
 
 
 def _input_codec(workflow: Any) -> Any:
+    """Return a codec for the value of a workflow's first parameter."""
     names = workflow.parameters._names
     kind = workflow._annotations.resolve(names[0], workflow.name) if names else None
     return _find("_values.serialization.codec.Codec")(kind, f"input of workflow {workflow.name!r}")
 
 
 class OldOptions:
-    """Members of `Options`, which were pydantic models."""
+    """The removed members of `Options`, whose subclasses were pydantic models in earlier releases."""
 
     @classmethod
     def from_wire(cls: Any, data: Any) -> Any:
@@ -411,6 +455,7 @@ class OldOptions:
 
 
 def _old_wire(data: Any, *, is_retry: bool) -> Any:
+    """Convert old option data recursively: timedeltas become milliseconds, and a retry gets `RETRY_DEFAULTS`."""
     if not isinstance(data, dict):
         return to_ms(data) if isinstance(data, timedelta) else data
     data = {name: _old_wire(value, is_retry=name == "retry") for name, value in data.items()}
@@ -448,16 +493,20 @@ class RequestClosedError(errors.RequestClosedError, errors.InvalidTransitionErro
 
 
 async def raise_if_run_ended(error: errors.RequestClosedError, kind: str, engine: Any) -> None:
-    """Raise the error of a late answer as an `InvalidTransitionError` too, if the run is final."""
+    """If the run has ended, raise the error for a late answer in a form that is also an `InvalidTransitionError`.
+
+    Old code may catch that class. If this function returns, the caller raises the original `error`. `kind` is the kind
+    of the request.
+    """
     try:
         status = (await engine.get(error.run_id)).status
     except errors.OSProtocolError:
         return  # the caller raises the original error, which matters more than this one
     if status.is_final:
-        both = RequestClosedError(*error.args)
-        both.command, both.status, both.advice = f"answer its {kind}", status.value, ""
-        both._addition = error._addition
-        raise both from None
+        combined = RequestClosedError(*error.args)
+        combined.command, combined.status, combined.advice = f"answer its {kind}", status.value, ""
+        combined._addition = error._addition
+        raise combined from None
 
 
 _MISMATCH = {"JournalMismatchError": ("_compat", "client.requests(kind='attention'); this error is never raised")}
@@ -473,26 +522,34 @@ _OLD_NAMES: dict[str, Mapping[str, tuple[str, str | None]]] = {
         ("ErrorInfo", "ExecutionProgress", "Origin", "RunSnapshot", "Waiting"), ("protocol.snapshot", None)
     ),
 }
-"""By module and name: the module that has it now, and what to use if not that."""
+"""For each module, its old names. A value is the module that has the name at present, and what the warning recommends;
+None recommends the name in that module."""
 
 
 class _Starred(str):
-    """A name that ``import *`` asks for. The program may never use it, so it gets no warning."""
+    """A name in a computed ``__all__``, which suppresses the deprecation warning.
+
+    ``import *`` passes these same string objects to the module's ``__getattr__``, which can thus tell it from a direct
+    use. The program may never use such a name.
+    """
 
 
 def forward_old_names(module: str) -> None:
-    """Let a module resolve the names that it once had, on first use."""
+    """Give a module a ``__getattr__`` that resolves its entries in `_OLD_NAMES`, with a warning."""
     old_names, namespace = _OLD_NAMES[module.removeprefix("osprotocol.")], vars(sys.modules[module])
 
     def resolve(name: str) -> Any:
         if name == "__all__":
-            return [*(one for one in namespace if not one.startswith("_")), *map(_Starred, old_names)]
+            return [
+                *(global_name for global_name in namespace if not global_name.startswith("_")),
+                *map(_Starred, old_names),
+            ]
         if name not in old_names:
             raise AttributeError(f"module {module!r} has no attribute {name!r}")
-        home, advice = old_names[name]
+        current_module, advice = old_names[name]
         if not isinstance(name, _Starred):
-            _deprecated(f"{module}.{name}", advice or f"osprotocol.{home}.{name}")
-        return _find(f"{home}.{name}")
+            _deprecated(f"{module}.{name}", advice or f"osprotocol.{current_module}.{name}")
+        return _find(f"{current_module}.{name}")
 
     namespace["__getattr__"] = resolve
 
@@ -502,14 +559,17 @@ def forward_moved_names(module: str) -> None:
     namespace = vars(sys.modules[module])
 
     def resolve(name: str) -> Any:
-        short = module.removeprefix("osprotocol.")
+        relative_module = module.removeprefix("osprotocol.")
         if name == "__all__":
-            old_names = _find("_compat.moved.NAMES").get(short, {})
-            return [*(one for one in namespace if not one.startswith("_")), *map(_Starred, old_names)]
-        today = None if name.startswith("_") else _find("_compat.moved.NAMES").get(short, {}).get(name)
-        if today is None:
+            old_names = _find("_compat.moved.NAMES").get(relative_module, {})
+            return [
+                *(global_name for global_name in namespace if not global_name.startswith("_")),
+                *map(_Starred, old_names),
+            ]
+        new_name = None if name.startswith("_") else _find("_compat.moved.NAMES").get(relative_module, {}).get(name)
+        if new_name is None:
             raise AttributeError(f"module {module!r} has no attribute {name!r}")
-        path = today if "." in today else f"{short}.{today}"
+        path = new_name if "." in new_name else f"{relative_module}.{new_name}"
         if not isinstance(name, _Starred):
             _deprecated(f"{module}.{name}", f"osprotocol.{path}")
         return _find(path)
@@ -518,23 +578,26 @@ def forward_moved_names(module: str) -> None:
 
 
 class _MovedModules:
-    """Imports today's module under its old path. Python asks this finder only after all others have failed."""
+    """An import finder and loader for the old paths in `moved.MODULES`.
+
+    It is last in `sys.meta_path`, so Python asks it only for a module that does not exist.
+    """
 
     def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
         if not name.startswith(("osprotocol.server.", "osprotocol.cli.", "osprotocol._engine.")):
             return None
-        today = _find("_compat.moved.MODULES").get(name.removeprefix("osprotocol."))
-        return None if today is None else ModuleSpec(name, cast(Any, self), loader_state=f"osprotocol.{today}")
+        new_path = _find("_compat.moved.MODULES").get(name.removeprefix("osprotocol."))
+        return None if new_path is None else ModuleSpec(name, cast(Any, self), loader_state=f"osprotocol.{new_path}")
 
     def create_module(self, spec: ModuleSpec) -> None:
         """Use Python's default: a placeholder, which `exec_module` replaces."""
 
     def exec_module(self, placeholder: Any) -> None:
-        old, today = placeholder.__name__, placeholder.__spec__.loader_state
-        module = import_module(today)
-        forward_moved_names(today)
-        _deprecated(old, today)
-        sys.modules[old] = module  # the same object, so that patches and `isinstance` work under both paths
+        old_path, new_path = placeholder.__name__, placeholder.__spec__.loader_state
+        module = import_module(new_path)
+        forward_moved_names(new_path)
+        _deprecated(old_path, new_path)
+        sys.modules[old_path] = module  # the same object, so that patches and `isinstance` work under both paths
 
 
 sys.meta_path.append(_MovedModules())

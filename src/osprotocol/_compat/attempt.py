@@ -1,4 +1,12 @@
-"""The members that `testing.watching.Placed` inherited from `Attempt` in some release. Nothing of ours uses them."""
+"""Keeps the old members of `testing.watching.Placed`, which inherited them from `Attempt` in earlier releases.
+
+`Attempt` has since been split into parts, such as `claim` and `scheduler`. Nothing in osprotocol uses the old members,
+but they were released, so `add_old_members` forwards each to its current location.
+
+The three string tables list them, separated by whitespace. ``seen=claim.last_seen_event`` forwards the old member
+``seen`` to that path. ``claim.epoch`` is short for ``epoch=claim.epoch``. When you rename a member of a part, update
+its path here and keep the old name before the ``=``.
+"""
 
 from __future__ import annotations
 
@@ -25,33 +33,38 @@ queue=journal.deliver judged=cancellation.on_verdict_committed misused=diagnosti
 verdict=diagnostics.final_error"""
 _COROUTINES = "outcome=scheduler.wait_for_outcome scheduler.wait_on conclude=journal.record_outcome"
 _DERIVED: dict[str, Callable[[Any], object]] = {
-    "executing": lambda one: one.claim.phase in ("loading", "executing"),
-    "is_parked": lambda one: one.claim.phase in ("warm", "evicted"),
-    "fenced": lambda one: one.claim.phase == "fenced",
-    "is_paused": lambda one: "queue" in one.barrier.holds,
-    "stopping": lambda one: "shutdown" in one.barrier.holds,
-    "judging": lambda one: "cancel" in one.eviction.pending_verdicts,
-    "timing_out": lambda one: "timeout" in one.eviction.pending_verdicts,
-    "map_progress": lambda one: one.eviction.track_progress(),
-    "settle_timers": lambda one: len(one.local(_find("_runtime.hosting.hosted.IdleChecks"))),
-    "child_outcomes": lambda one: one.local(_find("_runtime.operations.children.outcomes._PendingLookups")) or None,
+    "executing": lambda attempt: attempt.claim.phase in ("loading", "executing"),
+    "is_parked": lambda attempt: attempt.claim.phase in ("warm", "evicted"),
+    "fenced": lambda attempt: attempt.claim.phase == "fenced",
+    "is_paused": lambda attempt: "queue" in attempt.barrier.holds,
+    "stopping": lambda attempt: "shutdown" in attempt.barrier.holds,
+    "judging": lambda attempt: "cancel" in attempt.eviction.pending_verdicts,
+    "timing_out": lambda attempt: "timeout" in attempt.eviction.pending_verdicts,
+    "map_progress": lambda attempt: attempt.eviction.track_progress(),
+    "settle_timers": lambda attempt: len(attempt.local(_find("_runtime.hosting.hosted.IdleChecks"))),
+    "child_outcomes": lambda attempt: (
+        attempt.local(_find("_runtime.operations.children.outcomes._PendingLookups")) or None
+    ),
 }
+"""The old properties that have no direct equivalent, each with a function that computes it from the attempt."""
 
 
-def add_old_members(kind: type) -> None:
-    """Give a subclass of `Attempt` the old members. In the tables, ``old=path`` marks one that was renamed."""
+def add_old_members(cls: type) -> None:
+    """Add the old members to a subclass of `Attempt`."""
     for name, derive in _DERIVED.items():
-        setattr(kind, name, property(derive))
+        setattr(cls, name, property(derive))
     for table in (_ATTRIBUTES, _METHODS, _COROUTINES):
-        for name, _, path in (word.rpartition("=") for word in table.split()):
-            setattr(kind, name or path.partition(".")[2], _member(table, attrgetter(path)))
+        for name, _, path in (entry.rpartition("=") for entry in table.split()):
+            setattr(cls, name or path.partition(".")[2], _member(table, attrgetter(path)))
 
 
-def _member(table: str, find: Callable[[Any], Any]) -> object:
+def _member(table: str, get_target: Callable[[Any], Any]) -> object:
+    """Return a property, method or async method, depending on `table`, that forwards to what `get_target` returns."""
+
     def call(self: Any, *args: Any, **kwargs: Any) -> Any:
-        return find(self)(*args, **kwargs)
+        return get_target(self)(*args, **kwargs)
 
     async def call_async(self: Any, *args: Any, **kwargs: Any) -> Any:
         return await call(self, *args, **kwargs)
 
-    return {_ATTRIBUTES: property(find), _METHODS: call, _COROUTINES: call_async}[table]
+    return {_ATTRIBUTES: property(get_target), _METHODS: call, _COROUTINES: call_async}[table]

@@ -1,4 +1,9 @@
-"""Old paths and names under `server` and `cli`. `_compat` loads this table when a program imports one of them."""
+"""The tables of released modules and names that have moved, mostly under `server` and `cli`.
+
+When you move or rename a released one, add an entry here, so that old imports keep working with a warning.
+`_compat/__init__.py` loads this module only when an import or an attribute lookup fails. All paths are relative to
+``osprotocol``.
+"""
 
 from __future__ import annotations
 
@@ -104,7 +109,11 @@ MODULES: Final = {
     "server.subscription": "server.streaming.subscription",
     "server.throttle": "server.auth.rate_limit",
 }
-"""Today's module for each old path. `serving` and `create_app` could only be called with `_engine.books.Books`."""
+"""The current path for each old module path.
+
+`_engine.books` is private, but is listed because the released `serving` and `create_app` could only be called with its
+`Books`.
+"""
 
 NAMES: Final[dict[str, dict[str, str]]] = {
     "cli.commands.accounts": {"books_of": "cli.session.services_of"},
@@ -207,4 +216,7 @@ NAMES: Final[dict[str, dict[str, str]]] = {
     "server.streaming.frames": {"note_frame": "control_frame"},
     "server.streaming.subscription": {"BYTES_BEHIND": "MAX_BUFFERED_BYTES", "EVENTS_BEHIND": "MAX_BUFFERED_EVENTS"},
 }
-"""For each of today's modules, its old names: the new name, with its module if that is another one."""
+"""For each current module, a mapping from old name to new name. A new name with dots is a path to another module.
+
+A module that has not itself moved must call `_compat.forward_moved_names` for its entries to take effect.
+"""

@@ -1,1 +1,1 @@
-"""What the decorators read from a function: options, parameters and the version of its code."""
+"""What the decorators derive from a function when it is defined: options, parameters and source version."""

@@ -1,4 +1,9 @@
-"""`CallParameters`: the parameters of a task, which takes exactly the calls that its function takes."""
+"""`CallParameters`, which stores the arguments of a task.
+
+A workflow has only named parameters, but a task accepts exactly the calls that its function accepts, including
+``*args`` and ``**kwargs``. This subclass of `Parameters` (`parameters.py`) converts between such a call and the stored
+JSON object: `_values` turns a call into fields by name, and `_arguments` turns the fields back into a call.
+"""
 
 from __future__ import annotations
 
@@ -20,34 +25,39 @@ from osprotocol._values.serialization.substitution import is_lazy_text
 from osprotocol.errors import InvalidValueError, _wording
 
 POSITIONAL: Final = "__positional__"
-"""A field beside the arguments: how many were passed by position, if that is fewer than the function allows."""
+"""An extra stored field: how many arguments were positional, if the caller used keywords for some that could have
+been."""
 
 
 class CallParameters(Parameters):
-    """Stores ``*args`` as one field with a list, and ``**kwargs`` as one with an object.
+    """The parameters of one task. ``*args`` is stored as one field with a list, and ``**kwargs`` as one with an object.
 
-    With `is_decorated`, omitted arguments stay omitted and keywords stay keywords, because the decorator sees the call.
+    `is_decorated` means that another decorator wraps the function. That decorator sees how the call was written, so
+    omitted arguments stay omitted and keywords stay keywords. Otherwise, the defaults are stored with the arguments.
     """
 
     def __init__(
         self, owner: str, parameters: Sequence[Parameter], types: Mapping[str, Any], *, is_decorated: bool
     ) -> None:
         types, defaults = dict(types), dict[str, Any]()
-        for one in parameters:
-            if one.kind is Parameter.VAR_POSITIONAL:
-                types[one.name], defaults[one.name] = GenericAlias(tuple, (types[one.name], ...)), ()
-            elif one.kind is Parameter.VAR_KEYWORD:
-                types[one.name], defaults[one.name] = GenericAlias(dict, (str, types[one.name])), {}
-            elif one.default is not Parameter.empty:
-                defaults[one.name] = one.default
-                if one.default is None and types[one.name] is not Any:  # as in `user: str = None`
-                    types[one.name] = Optional[types[one.name]]  # noqa: UP045 - not every annotation supports `|`
+        for parameter in parameters:
+            if parameter.kind is Parameter.VAR_POSITIONAL:
+                types[parameter.name], defaults[parameter.name] = GenericAlias(tuple, (types[parameter.name], ...)), ()
+            elif parameter.kind is Parameter.VAR_KEYWORD:
+                types[parameter.name], defaults[parameter.name] = GenericAlias(dict, (str, types[parameter.name])), {}
+            elif parameter.default is not Parameter.empty:
+                defaults[parameter.name] = parameter.default
+                if parameter.default is None and types[parameter.name] is not Any:  # as in `user: str = None`
+                    types[parameter.name] = Optional[types[parameter.name]]  # noqa: UP045 - not every annotation supports `|`
         super().__init__(owner, {**types, POSITIONAL: int}, {**defaults, POSITIONAL: 0})
+        # `POSITIONAL` belongs in the codec, but is not a parameter, so undo its effect on these two.
         self._names, self._defaults = tuple(types), defaults
-        self._unstored = {name for name, one in defaults.items() if _stays_in_code(one, types[name] is Any)}
+        self._unstored = {name for name, default in defaults.items() if _stays_in_code(default, types[name] is Any)}
+        """The parameters whose defaults must not be stored; see `_stays_in_code`."""
         self._signature = Signature(parameters)
         self._is_decorated = is_decorated
-        self._are_plain = all(one.kind is Parameter.POSITIONAL_OR_KEYWORD for one in parameters)
+        self._are_plain = all(parameter.kind is Parameter.POSITIONAL_OR_KEYWORD for parameter in parameters)
+        """Whether every parameter is positional-or-keyword, which allows fast paths that skip `inspect`."""
 
     @cached_property
     def schema(self) -> dict[str, Any] | None:
@@ -60,13 +70,14 @@ class CallParameters(Parameters):
         values = self._values((args, kwargs))
         if not self._is_decorated:
             values.pop(POSITIONAL, None)
-            # A default such as a sentinel need not be stored: the worker's code has it.
+            # First try to store the call with its defaults. If a default is in `_unstored`, or cannot be stored (a
+            # sentinel, say), fall through and store only the given arguments. The worker's code has the defaults.
             try:
                 if self._unstored <= values.keys():
                     return super().dump((), values, report)
             except InvalidValueError as error:
                 if _rejects_only(error, values):
-                    raise  # to validate them again would double the cost, and find their iterators used up
+                    raise  # the given arguments are at fault, and a second try would find their iterators used up
         return self._codec.dump(values, report or self._warn)[0]
 
     def _values(self, arguments: Arguments) -> dict[str, Any]:
@@ -75,36 +86,55 @@ class CallParameters(Parameters):
         try:
             bound = self._signature.bind(*arguments[0], **arguments[1])
         except TypeError as error:
-            takes = ", ".join(
-                str(one.replace(annotation=one.empty, default=one.empty)) for one in self._signature.parameters.values()
+            signature_text = ", ".join(
+                str(parameter.replace(annotation=parameter.empty, default=parameter.empty))
+                for parameter in self._signature.parameters.values()
             )
-            problem = f"{error}; the task takes {takes or 'no arguments'}"
+            problem = f"{error}; the task takes {signature_text or 'no arguments'}"
             if self._is_decorated:
                 problem += ". If its decorator changes the arguments, put @task on a plain function that calls it"
             raise InvalidValueError(self.what, (("$", problem),)) from None
-        positional = len(arguments[0])
-        return dict(bound.arguments) | ({POSITIONAL: positional} if positional < len(bound.args) else {})
+        positional_count = len(arguments[0])
+        return dict(bound.arguments) | ({POSITIONAL: positional_count} if positional_count < len(bound.args) else {})
 
     def _arguments(self, values: dict[str, Any]) -> Arguments:
-        positional = values.pop(POSITIONAL, None)
-        if self._are_plain and positional is None and tuple(values) == self._names:
+        """Rebuild a call's ``(args, kwargs)`` from its stored fields."""
+        positional_count = values.pop(POSITIONAL, None)
+        if self._are_plain and positional_count is None and tuple(values) == self._names:
             return tuple(values.values()), {}
         defaults = self._defaults_before_positional(values) if self._is_decorated else self._defaults
         bound = BoundArguments(self._signature, {**defaults, **values})
         args, kwargs = bound.args, bound.kwargs
-        if positional is not None:
-            named = list(self._signature.parameters.values())[positional : len(args)]
-            if all(one.kind is Parameter.POSITIONAL_OR_KEYWORD for one in named):  # else the signature has changed
-                by_name = {one.name: value for one, value in zip(named, args[positional:], strict=False)}
-                return args[:positional], by_name | kwargs
+        # `BoundArguments` makes every argument positional that can be. Turn the caller's keywords back into keywords.
+        if positional_count is not None:
+            passed_by_keyword = list(self._signature.parameters.values())[positional_count : len(args)]
+            if all(
+                parameter.kind is Parameter.POSITIONAL_OR_KEYWORD for parameter in passed_by_keyword
+            ):  # else the signature has changed
+                by_name = {
+                    parameter.name: value
+                    for parameter, value in zip(passed_by_keyword, args[positional_count:], strict=False)
+                }
+                return args[:positional_count], by_name | kwargs
         return args, kwargs
 
     def _defaults_before_positional(self, values: dict[str, Any]) -> dict[str, Any]:
         """Return the defaults that must be passed so that later values without a keyword keep their positions."""
-        unnamed = (Parameter.POSITIONAL_ONLY, Parameter.VAR_POSITIONAL)
+        positional_kinds = (Parameter.POSITIONAL_ONLY, Parameter.VAR_POSITIONAL)
         parameters = list(self._signature.parameters.values())
-        last = max((at for at, one in enumerate(parameters) if one.kind in unnamed and one.name in values), default=0)
-        return {one.name: one.default for one in parameters[:last] if one.default is not one.empty}
+        last_index = max(
+            (
+                index
+                for index, parameter in enumerate(parameters)
+                if parameter.kind in positional_kinds and parameter.name in values
+            ),
+            default=0,
+        )
+        return {
+            parameter.name: parameter.default
+            for parameter in parameters[:last_index]
+            if parameter.default is not parameter.empty
+        }
 
 
 def _rejects_only(error: InvalidValueError, names: Collection[str]) -> bool:
@@ -116,7 +146,11 @@ def _rejects_only(error: InvalidValueError, names: Collection[str]) -> bool:
 
 
 def _stays_in_code(default: Any, is_undeclared: bool) -> bool:
-    """Return whether releases up to 0.3.0 could not store a default. Storing it would change the digests of calls."""
+    """Return whether a default must be left out of the stored input.
+
+    Old releases only: those up to 0.3.0 could not store such a default, so storing it would change the digests of
+    calls. `is_undeclared` means that the parameter has no declared type.
+    """
     for part in (part for level, _ in levels_of(default) for part in level):
         cls = type(part)
         is_subclass = issubclass(cls, date | time) and cls.__module__ != "datetime" and not scalars.name_of(cls)

@@ -1,4 +1,8 @@
-"""Inspect the functions, methods and callable objects that are used as steps."""
+"""Inspects the functions, methods and callable objects that are used as steps.
+
+These helpers tell how to call a step (`is_async`), how a replay can recognize it (`origin_of`, `is_unique`), and
+whether another process can import it (`why_not_importable`). `StepMethod` makes a step work as a method.
+"""
 
 from __future__ import annotations
 
@@ -13,6 +17,7 @@ from typing import Any
 from osprotocol._values.inspection.annotations import underlying_function
 
 _RUNNERS = frozenset(("run", "run_until_complete", "run_coroutine_threadsafe", "run_sync", "async_to_sync"))
+"""The names of functions that run a coroutine to completion, such as `asyncio.run`."""
 
 _MOST_DECORATORS = 100
 
@@ -20,7 +25,9 @@ _MOST_DECORATORS = 100
 def is_async(function: Callable[..., Any]) -> bool:
     """Return whether a function must be called on the event loop rather than in a thread.
 
-    A sync wrapper of a coroutine function returns the coroutine, unless it runs it as `asyncio.run` does.
+    A plain ``def`` decorator around an ``async def`` usually just returns the coroutine, so it counts as async. The
+    exception is a wrapper that runs the coroutine itself, which is guessed from its code using a name in `_RUNNERS`. If
+    such a wrapper is missed, it is called on the event loop, where it blocks or fails.
     """
     wrapper: Any = function
     while not inspect.iscoroutinefunction(wrapper):
@@ -36,7 +43,10 @@ def is_async(function: Callable[..., Any]) -> bool:
 
 
 def origin_of(function: Any) -> tuple[str, str]:
-    """Return a function's ``file.qualname``, and separately its package, which depends on how the file was imported."""
+    """Return where a function is defined: ``("billing.charge", "shop")`` for `charge` in ``shop/billing.py``.
+
+    The package is separate because it depends on how the file was imported.
+    """
     module = str(getattr(function, "__module__", None))
     if module == "__main__":
         main = sys.modules["__main__"]
@@ -51,7 +61,11 @@ def _stem(file: str) -> str:
 
 
 def is_unique(function: Any) -> bool:
-    """Return whether `origin_of` identifies a function's behaviour. It does not for a lambda, closure or method."""
+    """Return whether `origin_of` is enough to identify a function's behavior.
+
+    It is not for a lambda, a bound method, or a nested function with a closure or defaults: many of those can share one
+    name while holding different values.
+    """
     if type(function) is not FunctionType or function.__code__.co_name == "<lambda>":
         return False
     is_nested = "<locals>" in function.__code__.co_qualname
@@ -65,14 +79,17 @@ def is_member(function: FunctionType | type) -> bool:
 
 
 def layers_at(module: str, name: str) -> list[Any]:
-    """What a loaded module has under a dotted name, then each function that this wraps."""
-    found: Any = sys.modules.get(module)
+    """Return the object under a dotted name in a loaded module, followed by each function in its ``__wrapped__`` chain.
+
+    The list is empty if there is no such object.
+    """
+    target: Any = sys.modules.get(module)
     for part in name.split("."):
-        found = getattr(found, "__dict__", {}).get(part)
+        target = getattr(target, "__dict__", {}).get(part)
     layers: list[Any] = []
-    while found is not None and len(layers) < _MOST_DECORATORS:
-        layers.append(found)
-        found = getattr(found, "__wrapped__", None)
+    while target is not None and len(layers) < _MOST_DECORATORS:
+        layers.append(target)
+        target = getattr(target, "__wrapped__", None)
     return layers
 
 
@@ -94,12 +111,18 @@ def why_not_importable(function: Any) -> str | None:
 
 def is_in_class(function: Callable[..., Any]) -> bool:
     """Return whether a function is defined in a class body."""
-    owners = function.__qualname__.split(".")[:-1] if type(function) is FunctionType else []
-    return bool(owners) and owners[-1] != "<locals>"
+    enclosing_scopes = function.__qualname__.split(".")[:-1] if type(function) is FunctionType else []
+    return bool(enclosing_scopes) and enclosing_scopes[-1] != "<locals>"
 
 
 class StepMethod:
-    """A step defined in a class. Proxies its function, but `with_options` on a bound step keeps the instance."""
+    """A proxy for a step that is defined in a class body.
+
+    With a plain function, ``obj.step.with_options(...)`` would reach the function's attribute and lose `obj`. So
+    `__get__` returns a bound method around a second proxy that remembers the instance, and that proxy's `with_options`
+    binds the result again. Everything else is forwarded to the function. `_instance` is a tuple, which is empty while
+    the step is unbound.
+    """
 
     __slots__ = ("_function", "_instance")
 
@@ -108,6 +131,7 @@ class StepMethod:
         object.__setattr__(self, "_instance", instance)
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
+        # pytest omits this frame from tracebacks.
         __tracebackhide__ = True
         return self._function(*args, **kwargs)
 
@@ -139,5 +163,5 @@ class StepMethod:
 
 
 def qualified_name(function: Any) -> str:
-    """Return the name of a callable with that of its module."""
+    """Return a callable's name in the form ``module.qualname``."""
     return f"{getattr(function, '__module__', '?')}.{getattr(function, '__qualname__', None) or repr(function)}"

@@ -14,17 +14,18 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Catalog:
-    """Looks workflows up by name. A description copies a schema, so it is made only on request.
+    """Looks up workflows by name. Describing a workflow copies its schema, so descriptions are built on demand.
 
     Attributes:
-        names: in no particular order.
+        `names`: the names of the workflows, in no particular order.
+        `_describe`: builds the description of the workflow with a given name.
     """
 
     names: Collection[str]
     _describe: Callable[[str], WorkflowInfo]
 
     def require(self, name: str) -> None:
-        """Raise `UnknownWorkflowError` unless it has that workflow."""
+        """Raise `UnknownWorkflowError` unless the catalog has a workflow with this name."""
         if name not in self.names:
             raise UnknownWorkflowError(name, tuple(sorted(self.names)))
 
@@ -38,7 +39,7 @@ class Catalog:
         return [self._describe(name) for name in sorted(self.names)]
 
     def limited_to(self, names: Collection[str] | None) -> Catalog:
-        """Return the catalog of some of its workflows; with None, of all."""
+        """Return a catalog of only the named workflows. None means no restriction."""
         if names is None:
             return self
         return Catalog({name for name in names if name in self.names}, self._describe)

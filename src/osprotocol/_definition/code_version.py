@@ -1,4 +1,12 @@
-"""The code version of a function: a digest of its module and of the project modules that it imports."""
+"""Computes the source version of a workflow, by which a worker can tell that a run was recorded by other code.
+
+The *source version* is ``VERSION/DIGEST`` for a workflow with ``version=``, and otherwise just the digest. The digest
+covers the function's module, and the project's modules that this module imports directly. `workflow.py` computes it
+when a workflow is defined.
+
+Throughout, `kinds` are the classes into which decorators turn functions, such as `Workflow`. A global of such a class
+counts as an import of the module that defines it, as a function or class does.
+"""
 
 from __future__ import annotations
 
@@ -22,17 +30,17 @@ _OSPROTOCOL = f"{Path(__file__).parents[1]}{os.sep}"
 def digest_of_source(function: Callable[..., Any], *kinds: type, with_installed: bool = False) -> str:
     """Return a digest of the function's module and of the modules that it imports from its package or folder.
 
-    Call it when the function is defined: later, the files may belong to the next deployment.
+    Call this when the function is defined: later, the files may belong to the next deployment.
 
     Args:
-        function: two functions in the same file have different digests.
-        *kinds: the types of objects that decorators turn functions into.
-        with_installed: also count the packages that are installed under that folder, as releases up to 0.4.0 did.
+        function: its line number is included, so two functions in the same file have different digests.
+        *kinds: the classes into which decorators turn functions.
+        with_installed: also cover the packages that are installed under that folder, as releases up to 0.4.0 did.
     """
     hasher = hashlib.sha256()
     try:
-        lines, number = inspect.findsource(inspect.unwrap(function))
-        hasher.update(f"{number}\n{''.join(lines)}".encode("utf-8", "surrogatepass"))
+        lines, line_number = inspect.findsource(inspect.unwrap(function))
+        hasher.update(f"{line_number}\n{''.join(lines)}".encode("utf-8", "surrogatepass"))
     except (OSError, TypeError, IndexError):  # its source is not available
         hasher.update(getattr(getattr(function, "__code__", None), "co_code", b""))
     module = sys.modules.get(function.__module__)
@@ -44,59 +52,64 @@ def digest_of_source(function: Callable[..., Any], *kinds: type, with_installed:
 
 
 def editions_of(function: Callable[..., Any], version: str | None, *kinds: type) -> tuple[str, dict[str | None, str]]:
-    """Return a workflow's edition, and a mapping to it from the one that releases up to 0.4.0 give the same files.
+    """Return a workflow's source version, and a mapping from its old spelling to the current one.
 
-    The mapping is empty if both are equal: then the workflow imports no package that is installed under its folder.
+    Old releases only: those up to 0.4.0 also digested the packages that are installed under the workflow's folder, as
+    in a ``.venv``. The mapping is empty if that makes no difference.
     """
-    prefix = f"{version}/" if version else ""  # an edit may keep the version
-    edition = prefix + digest_of_source(function, *kinds)
+    prefix = f"{version}/" if version else ""  # the digest is still needed: an edit may keep the version
+    source_version = prefix + digest_of_source(function, *kinds)
     former = prefix + digest_of_source(function, *kinds, with_installed=True)
-    return edition, {} if former == edition else {former: edition}
+    return source_version, {} if former == source_version else {former: source_version}
 
 
 def key_code_of(function: Callable[..., Any], key_of: Callable[..., Any] | None, *kinds: type) -> str:
-    """Return a digest of the files that the key function of a workflow's limit may depend on; "" without one."""
+    """Return a digest of the code on which a limit's key function `key_of` may depend; "" if there is no such function.
+
+    Workers recompute the stored limit keys of a workflow's runs when this digest changes.
+    """
     if key_of is None:
         return ""
     functions = (function, key_of) if inspect.isfunction(key_of) else (function,)
     # Installed packages count: a new digest only makes workers compute the keys again, and an upgrade may change them.
     digests = (digest_of_source(source, *kinds, with_installed=True) for source in functions)
-    # With the prefix, workers move the runs whose key a release up to 0.3.0 has spelled with an unsorted set.
+    # Old releases only: those up to 0.3.0 did not sort sets in keys. The prefix makes workers recompute such keys.
     return "sorted " + "".join(digests)
 
 
-def version_in(edition: str) -> str | None:
-    """Return the workflow's version in a recorded edition; None if that is only a digest."""
-    version, _, digest = edition.rpartition("/")
+def version_in(source_version: str) -> str | None:
+    """Return the workflow's ``version=`` from a recorded source version; None if that is only a digest."""
+    version, _, digest = source_version.rpartition("/")
     if not re.fullmatch(f"[0-9a-f]{{{_DIGEST_CHARACTERS}}}", digest):
-        return edition  # up to 0.3.0, a version was recorded without a digest
+        return source_version  # up to 0.3.0, a version was recorded without a digest
     return version or None
 
 
-def _is_dependency(file: str, own: str) -> bool:
-    """Return whether a file is installed, and no part of the application that has the file `own`."""
-    if installed_root(file) != installed_root(own):
+def _is_dependency(file: str, app_file: str) -> bool:
+    """Return whether `file` is third-party code, as opposed to part of the application that contains `app_file`."""
+    if installed_root(file) != installed_root(app_file):
         return True
     # The environment also holds pip's editable checkouts, and may hold Python itself.
     folders = (f"{sys.prefix}{os.sep}", PYTHON, _OSPROTOCOL)
-    return any(file.startswith(folder) and not own.startswith(folder) for folder in folders)
+    return any(file.startswith(folder) and not app_file.startswith(folder) for folder in folders)
 
 
 def _imported_files(module: ModuleType, kinds: tuple[type, ...]) -> set[str]:
     """Return the other files in a module's package or folder that define one of its globals."""
-    own = getattr(module, "__file__", None)
-    if own is None:
+    module_file = getattr(module, "__file__", None)
+    if module_file is None:
         return set()
+    # Find the folder of the top-level package, or the module's own folder if it is in no package.
     depth = (module.__spec__.name if module.__spec__ is not None else module.__name__).count(".")
-    is_package = Path(own).name == "__init__.py"
-    folder = Path(own).parents[max(0, depth - (not is_package))]
-    if installed_root(own) == own:
-        return set()  # that folder holds unrelated projects
+    is_package = Path(module_file).name == "__init__.py"
+    folder = Path(module_file).parents[max(0, depth - (not is_package))]
+    if installed_root(module_file) == module_file:
+        return set()  # a single-file module in site-packages, whose neighbors are unrelated projects
     # Inspect known types only: attribute access on other objects may run arbitrary code.
     values = [value for value in vars(module).values() if type(value) in kinds or issubclass(type(value), type)]
     modules = [value for value in vars(module).values() if type(value) is ModuleType]
     modules += [sys.modules[value.__module__] for value in values if value.__module__ in sys.modules]
-    files = {str(getattr(one, "__file__", "")) for one in modules} - {own}
+    files = {str(getattr(imported, "__file__", "")) for imported in modules} - {module_file}
     return {file for file in files if file.startswith(f"{folder}{os.sep}")}
 
 
@@ -110,4 +123,5 @@ def _file_digest(file: str) -> bytes:
 
 @lru_cache(maxsize=1_024)
 def _cached_file_digest(file: str, changed_ns: int, size: int) -> bytes:
+    """Return the digest of a file. `changed_ns` and `size` serve only as part of the cache key."""
     return hashlib.sha256(Path(file).read_bytes()).digest()

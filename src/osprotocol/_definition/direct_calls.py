@@ -1,4 +1,10 @@
-"""What a step, task or workflow loses when a wrapper, such as a lambda, calls it as a plain function."""
+"""Tracks direct calls, and words the warnings about them.
+
+A *direct call* is a call of a step, task or workflow as a plain function from inside a step, as in ``ctx.step(lambda:
+charge(order))``. The function runs, but its options, such as ``retry=`` and ``limit=``, do not apply.
+`_runtime/core/pools/running_steps.py` decides when to warn of that. A *wrapper* is an undecorated step, like that
+lambda, which makes such a call.
+"""
 
 from __future__ import annotations
 
@@ -17,12 +23,12 @@ _EARLIER_RUNS: Final = "If earlier runs may continue or be retried, keep the old
 
 
 class DirectCall:
-    """A step or task that the code of a step calls as a plain function. Within ``with``, it is the `direct_call`."""
+    """A direct call of a step or task. As a context manager, it sets `direct_call` for the duration of the call."""
 
     def __init__(self, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
         self.name, self.args, self.kwargs = name, args, kwargs
 
-    # Not with `contextmanager`, which would assign to the block's exception, and that may be frozen.
+    # `contextmanager` would assign to `__traceback__` of the block's exception, which fails for a frozen dataclass.
     def __enter__(self) -> None:
         self._token = direct_call.set(self)
 
@@ -31,18 +37,22 @@ class DirectCall:
             direct_call.reset(self._token)
 
     async def awaiting(self, result: Awaitable[Any]) -> Any:
-        """Make it the `direct_call` while its coroutine executes."""
+        """Await the coroutine that the call returned, with `direct_call` set while it executes."""
         __tracebackhide__ = True
         with self:
             return await result
 
 
 direct_call: ContextVar[DirectCall | None] = ContextVar("osprotocol_direct_call", default=None)
-"""The innermost that executes here. It has no checkpoint of its own, and must not use that of the step."""
+"""The innermost direct call in progress, or None. Such a call has no checkpoint of its own, and
+`_runtime/checkpoint_checks.py` keeps it from using that of the enclosing step."""
 
 
 def options_in_force(*sources: object, queue: str = DEFAULT_QUEUE) -> list[str]:
-    """Return the names of those that are set in any of these options of steps or runs, or by a workflow's queue."""
+    """Return the names of the options that a direct call would lose.
+
+    `sources` are the called function's `StepOptions` or `RunOptions`. A workflow's `queue` is passed separately.
+    """
     names = [name for name in _OPTIONS if any(getattr(source, name, None) for source in sources)]
     has_own_queue = queue != DEFAULT_QUEUE
     return [*names, "queue"] if has_own_queue and "queue" not in names else names
@@ -50,6 +60,7 @@ def options_in_force(*sources: object, queue: str = DEFAULT_QUEUE) -> list[str]:
 
 def warning_of_direct_call(wrapper: str, called: str, lost: list[str]) -> str:
     """Return the warning for an undecorated step that calls a function without these of its options."""
+    # A decorator that uses `functools.wraps` has the name of the function that it wraps.
     if wrapper == called:
         return (
             f"a decorator calls {called} as a plain function, so these options do not apply: {', '.join(lost)}. "

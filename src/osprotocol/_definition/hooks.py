@@ -1,4 +1,8 @@
-"""`@on_start` and `@around_step`: code that runs at every start, and around every try of a step."""
+"""`@on_start` and `@around_step`: hooks that run at every start of a run, and around every try of a step.
+
+This module only validates and registers the hooks, for the whole process. A hook's registry key is its qualified name,
+so that a module that is imported again replaces its own hooks instead of adding duplicates.
+"""
 
 from __future__ import annotations
 
@@ -14,12 +18,16 @@ S = TypeVar("S", bound=Callable[[Any], Mapping[str, object] | None])
 A = TypeVar("A", bound=Callable[[Any], Any])
 
 start_hooks: dict[object, Callable[[Any], Any]] = {}
+"""The `@on_start` hooks, in the order of definition."""
 step_hooks: dict[object, Callable[[Any], Any]] = {}
-"""Those of this process, in the order of definition. A module that is imported again replaces its own."""
+"""The `@around_step` hooks, in the order of definition."""
 _importer_by_hook: dict[object, str | None] = {}
-"""The module whose import has registered each hook."""
-import_deferred: Callable[[], None] = type(None)  # does nothing, at no cost, until the Django app replaces it
-"""Imports the modules whose hooks and workflows a start or a worker would otherwise miss."""
+"""For each registry key, the module that was being imported when the hook was first registered."""
+import_deferred: Callable[[], None] = type(None)  # a very cheap no-op: calling NoneType returns None
+"""Imports modules whose hooks and workflows would otherwise be missed. Called before a run or a worker starts.
+
+The Django app (`django/_discovery.py`) assigns this, because some modules can be imported only once Django is ready.
+"""
 
 
 def on_start(function: S, /) -> S:
@@ -84,11 +92,13 @@ def around_step(function: A, /) -> A:
 
 
 def _register(hooks: dict[object, Callable[[Any], Any]], kind: str, argument: str, function: Any) -> None:
+    """Check that a hook takes one argument, and add it to `hooks`. `kind` and `argument` are for the error message."""
     name = qualified_name(function)
     try:
         inspect.signature(function).bind(None)
     except (TypeError, ValueError):
         raise WorkflowDefinitionError(f"{kind} hook {name}", f"it must take one argument, {argument}") from None
+    # Lambdas, nested functions and functions called "_" can share a name, so they are keyed by identity.
     is_named = inspect.isfunction(function) and "<" not in name and function.__name__ != "_"
     key = name if is_named else id(function)
     importers = (frame for frame, _ in walk_stack(inspect.currentframe()) if frame.f_code.co_name == "<module>")
@@ -97,7 +107,7 @@ def _register(hooks: dict[object, Callable[[Any], Any]], kind: str, argument: st
 
 
 def forget_hooks_of(modules: Container[str | None]) -> None:
-    """Remove the hooks that the failed imports of these modules have registered."""
+    """Remove the hooks that were registered while these modules were imported, because those imports have failed."""
     for key in [key for key, module in _importer_by_hook.items() if module in modules]:
-        for found in (start_hooks, step_hooks, _importer_by_hook):
-            found.pop(key, None)
+        for registry in (start_hooks, step_hooks, _importer_by_hook):
+            registry.pop(key, None)

@@ -1,4 +1,7 @@
-"""The steps that this process has defined with `@step` or `@task`, for as long as anything refers to them."""
+"""The registry of the steps that this process has defined with `@step` or `@task`.
+
+The references are weak, so a step that nothing else refers to drops out.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class KnownStep(Protocol):
-    """A `StepDefinition`."""
+    """The part of a `StepDefinition` that is needed here. That class is in a higher layer, and cannot be imported."""
 
     @property
     def options(self) -> StepOptions: ...
@@ -25,12 +28,12 @@ _steps: weakref.WeakValueDictionary[int, KnownStep] = weakref.WeakValueDictionar
 
 
 def add_step(definition: KnownStep) -> None:
-    """Make a step known to the process."""
+    """Register a step."""
     _steps[id(definition)] = definition
 
 
 def _known_steps() -> Iterator[KnownStep]:
-    """Yield them from a copy, since another thread may define one meanwhile."""
+    """Yield the registered steps from a snapshot, since another thread may define a step meanwhile."""
     yield from filter(None, (reference() for reference in _steps.valuerefs()))
 
 
@@ -40,7 +43,7 @@ def options_of_steps() -> Iterator[StepOptions]:
 
 
 def results_of_steps(name: str | None) -> list[Codec[Any]]:
-    """Return the result types of the steps with a name."""
+    """Return the result codecs of all steps that have this name."""
     return [step.result for step in _known_steps() if step.options.name == name]
 
 

@@ -1,4 +1,7 @@
-"""`@lifespan`: resources that a worker opens before its first run and closes after its last step."""
+"""`@lifespan`: resources that a worker opens before its first run and closes after its last step.
+
+This module only validates and registers lifespans. `_engine/worker/lifespans.py` enters and exits them.
+"""
 
 from __future__ import annotations
 
@@ -15,9 +18,9 @@ from osprotocol.errors import WorkflowDefinitionError
 F = TypeVar("F", bound=Callable[[], Any])
 
 factory_by_name: dict[str, Callable[[], Any]] = {}
-"""What makes the context manager of each lifespan of this process, in the order of definition."""
+"""For each lifespan of this process, in the order of definition, a function that creates its context manager."""
 started_workers: set[object] = set()
-"""The workers of this process that are past entering their lifespans."""
+"""One entry for each running worker that has already entered its lifespans, and so would miss a new one."""
 
 
 def lifespan(function: F, /) -> F:
@@ -49,9 +52,12 @@ def lifespan(function: F, /) -> F:
     inner = inspect.unwrap(function)
     if not inspect.isasyncgenfunction(inner) and not inspect.isgeneratorfunction(inner):
         raise WorkflowDefinitionError(f"lifespan {name}", "it must be a function that yields once, while workers run")
-    for one in parameters_of(function):
-        if one.default is one.empty and one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD):
-            raise WorkflowDefinitionError(f"lifespan {name}", f"it gets no arguments; remove {one.name!r}")
+    for parameter in parameters_of(function):
+        if parameter.default is parameter.empty and parameter.kind not in (
+            parameter.VAR_POSITIONAL,
+            parameter.VAR_KEYWORD,
+        ):
+            raise WorkflowDefinitionError(f"lifespan {name}", f"it gets no arguments; remove {parameter.name!r}")
     if started_workers:
         text = "lifespan %s is defined while a worker runs, which will not enter it; define it before connecting"
         logging.getLogger("osprotocol").warning(text, name)
@@ -59,7 +65,8 @@ def lifespan(function: F, /) -> F:
     return function
 
 
-def _as_context_manager(made: Any) -> Any:
-    if inspect.isasyncgen(made):
-        return asynccontextmanager(lambda: made)()
-    return contextmanager(lambda: made)() if inspect.isgenerator(made) else made
+def _as_context_manager(generator: Any) -> Any:
+    """Wrap a generator in a context manager. Anything else is a context manager already, and is returned as is."""
+    if inspect.isasyncgen(generator):
+        return asynccontextmanager(lambda: generator)()
+    return contextmanager(lambda: generator)() if inspect.isgenerator(generator) else generator

@@ -1,4 +1,8 @@
-"""The names of limits. Runs and steps are counted separately, so a name that both use would promise too much."""
+"""Prevents a limit on runs and a limit on steps from having the same name.
+
+Limits with the same name share their capacity. But runs and steps are counted separately, so a name used for both would
+admit more work than it seems to. Either kind can be defined first, so there is a check for each.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class Declared(Protocol):
-    """A workflow or task."""
+    """The part of a workflow or task that is needed here. Those classes are in a higher layer."""
 
     name: str
     options: RunOptions
@@ -22,24 +26,26 @@ class Declared(Protocol):
 
 
 def named_step_limit(limit: Limit, step: str, workflows: Iterable[Declared]) -> Limit:
-    """Return the limit of a step with its name, which is the step's by default.
+    """Return a step's limit, named after the step if it has no name of its own.
 
     Raises:
         InvalidOptionError: the limit of a workflow has that name.
     """
     name = limit.name or step
     for workflow in list(workflows):
-        is_redefined = workflow._is_task and workflow.name == step  # as in a notebook; the new task is checked next
+        # Ignore the old version of a task that is being redefined, as in a notebook. `check_run_limit` checks the new
+        # version next.
+        is_redefined = workflow._is_task and workflow.name == step
         if workflow.options.limit is not None and workflow.options.limit.name == name and not is_redefined:
             raise _shared_name_error(name, workflow.name, step)
     return limit if limit.name else limit._with_name(name)
 
 
 def check_run_limit(limit: Limit | None, workflow: str) -> None:
-    """Check the limit of a workflow, or of one of its starts.
+    """Check that the limit of a workflow, or of one of its starts, does not have the name of a step's limit.
 
     Raises:
-        InvalidOptionError: the limit of a step has its name.
+        InvalidOptionError: the limit of a step has the same name.
     """
     if limit is None or limit.name is None:
         return

@@ -1,4 +1,13 @@
-"""Convert the arguments of `@step`, `@workflow` and `@task` to options, and reject invalid ones at definition."""
+"""Validates the keyword arguments of `@step`, `@workflow`, `@task` and ``with_options``, and converts them.
+
+Users may write short forms, such as ``retry=3`` or a dict, which become objects such as `Retry` here. An invalid option
+is rejected when the function is defined, not when it first runs.
+
+A workflow's keywords are of two kinds. *Run options* are fields of `RunOptions`, which each start can override.
+*Settings* are the others, such as the name and the schedule. A task is both a step and a workflow, so it takes the
+keywords of both. Throughout, `owner` and `option` are the names that an error message shows, as in
+``workflow.timeout``.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +40,7 @@ _RUN_OPTIONS = (
     "on_status_change", "on_complete", "on_failed"
 )  # fmt: skip
 _FIELD_BY_KEYWORD = {"key": "idempotency_key", "head_start": "head_start_ms"}
-"""The keywords of ``with_options`` that `RunOptions` has under another name."""
+"""The keywords of ``with_options`` whose field in `RunOptions` has another name."""
 _INSTEAD_OF_CELERY_OPTION = {
     "bind": "use current_step() in the function",
     "max_retries": "write retry=3",
@@ -54,13 +63,13 @@ class StepOptions:
         timeout: the time limit of each try.
         idle_timeout: the time that a try may go without saving a checkpoint or reporting progress.
         raises: exception types that are raised as themselves instead of as `StepFailedError`.
-        at_most_once: the intent is committed first, and the step is never retried automatically.
+        at_most_once: the start is recorded before the step executes, and the step is never retried automatically.
         codec: stores its results and errors; None for JSON of the declared type.
         title: the template of each call's title.
         process: the step executes in its own process.
-        transaction: where the step's rows and its receipt are committed together.
+        transaction: the application's database, in which the step's writes and its result are committed together.
         ignore_changes: the parameters whose arguments may differ from those of a recorded call.
-        limit: what each try waits for. Once the step is defined, it has a name.
+        limit: the limit in which each try needs a slot. Once the step is defined, the limit always has a name.
     """
 
     name: str
@@ -82,30 +91,34 @@ class StepOptions:
         return self.timeout is not None or self.idle_timeout is not None
 
 
-def step_options(given: dict[str, Any]) -> dict[str, Any]:
+def step_options(keywords: dict[str, Any]) -> dict[str, Any]:
     """Validate the arguments of `@step` or ``with_options``, and return them as fields of `StepOptions`.
 
     Raises:
         InvalidOptionError: an option is unknown or invalid.
     """
-    _reject_unknown("step", given, tuple(one.name for one in fields(StepOptions)))
-    options = {**given}
+    _reject_unknown("step", keywords, tuple(field.name for field in fields(StepOptions)))
+    options = {**keywords}
     for name, convert in (("retry", _retry), ("timeout", timeout_of), ("idle_timeout", _idle_timeout)):
-        if name in given:
-            options[name] = convert(given[name], f"step.{name}")
-    raises = given.get("raises", ())
-    if not isinstance(raises, tuple) or not all(isinstance(one, type) and issubclass(one, Exception) for one in raises):
+        if name in keywords:
+            options[name] = convert(keywords[name], f"step.{name}")
+    raises = keywords.get("raises", ())
+    if not isinstance(raises, tuple) or not all(
+        isinstance(error_type, type) and issubclass(error_type, Exception) for error_type in raises
+    ):
         raise InvalidOptionError("step.raises", "must be a tuple of exception types, such as (ValueError,)")
-    names = given.get("ignore_changes", ())
-    if not isinstance(names, tuple) or not all(isinstance(one, str) and one.isidentifier() for one in names):
-        problem = f'must be a tuple of the names of whole parameters, such as ("text",), not {names!r:.60}'
+    ignored_names = keywords.get("ignore_changes", ())
+    if not isinstance(ignored_names, tuple) or not all(
+        isinstance(parameter, str) and parameter.isidentifier() for parameter in ignored_names
+    ):
+        problem = f'must be a tuple of the names of whole parameters, such as ("text",), not {ignored_names!r:.60}'
         raise InvalidOptionError("step.ignore_changes", problem)
     for flag in ("at_most_once", "process"):
-        if not isinstance(given.get(flag, False), bool):
+        if not isinstance(keywords.get(flag, False), bool):
             raise InvalidOptionError(f"step.{flag}", "must be True or False")
-    if not isinstance(given.get("codec"), StepCodec | None):
-        raise InvalidOptionError("step.codec", f"must be a StepCodec, not {given['codec']!r:.60}")
-    _check_step_limit(given.get("limit"), "step.limit")
+    if not isinstance(keywords.get("codec"), StepCodec | None):
+        raise InvalidOptionError("step.codec", f"must be a StepCodec, not {keywords['codec']!r:.60}")
+    _check_step_limit(keywords.get("limit"), "step.limit")
     return options
 
 
@@ -121,31 +134,33 @@ def _check_step_limit(limit: Any, option: str) -> None:
         raise InvalidOptionError(option, f"a step always waits, so remove when_full={limit.when_full!r}")
 
 
-def workflow_settings(given: dict[str, Any]) -> dict[str, Any]:
-    """Validate the arguments of `@workflow`, and return them with timeout, retry and the like merged into the options.
+def workflow_settings(keywords: dict[str, Any]) -> dict[str, Any]:
+    """Validate the arguments of `@workflow`, and return its settings, with all run options merged under "options".
 
     Raises:
         InvalidOptionError: an option is unknown or invalid.
     """
-    _reject_unknown("workflow", given, (*_SETTINGS, *_RUN_OPTIONS))
-    options = {name: value for name, value in given.items() if name in _RUN_OPTIONS}
-    settings = {name: value for name, value in given.items() if name not in _RUN_OPTIONS}
-    return {**settings, "options": run_options("workflow", given.get("options"), options)}
+    _reject_unknown("workflow", keywords, (*_SETTINGS, *_RUN_OPTIONS))
+    options = {name: value for name, value in keywords.items() if name in _RUN_OPTIONS}
+    settings = {name: value for name, value in keywords.items() if name not in _RUN_OPTIONS}
+    return {**settings, "options": run_options("workflow", keywords.get("options"), options)}
 
 
-def task_settings(given: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
+def task_settings(keywords: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
     """Validate the arguments of `@task`, and return the options of its step and the settings of its workflow.
 
     Raises:
         InvalidOptionError: an option is unknown or invalid.
     """
-    for name in (name for name in given if name in _INSTEAD_OF_CELERY_OPTION):
+    for name in (name for name in keywords if name in _INSTEAD_OF_CELERY_OPTION):
         raise InvalidOptionError(f"task.{name}", f"is an option of Celery; {_INSTEAD_OF_CELERY_OPTION[name]}")
-    of_step = [one.name for one in fields(StepOptions) if one.name not in (*_SETTINGS, "limit")]
-    of_step.append("step_limit")  # a task's `limit` is that of its runs
-    _reject_unknown("task", given, tuple(dict.fromkeys((*of_step, *_SETTINGS, *_RUN_OPTIONS))))
-    settings = workflow_settings({name: value for name, value in given.items() if name not in of_step})
-    options = {name: value for name, value in given.items() if name in of_step}
+    # The keywords that both kinds have are split: `retry` and `timeout` go to the step, and `name`, `title` and `limit`
+    # to the workflow. The step's own limit is called `step_limit`.
+    step_keywords = [field.name for field in fields(StepOptions) if field.name not in (*_SETTINGS, "limit")]
+    step_keywords.append("step_limit")
+    _reject_unknown("task", keywords, tuple(dict.fromkeys((*step_keywords, *_SETTINGS, *_RUN_OPTIONS))))
+    settings = workflow_settings({name: value for name, value in keywords.items() if name not in step_keywords})
+    options = {name: value for name, value in keywords.items() if name in step_keywords}
     if "step_limit" in options:
         options["limit"] = options.pop("step_limit")
         _check_step_limit(options["limit"], "task.step_limit")
@@ -175,16 +190,23 @@ def declared_rule(workflow: str, rule: Any, zone: Any, parameters: Sequence[Para
         raise InvalidOptionError(f"{workflow}.{option}", error.problem) from None
     warn_of_rule(workflow, checked.text)
     variadic = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
-    if needed := [one.name for one in parameters if one.default is one.empty and one.kind not in variadic]:
+    if required := [
+        parameter.name
+        for parameter in parameters
+        if parameter.default is parameter.empty and parameter.kind not in variadic
+    ]:
         advice = "give each a default, or use client.schedule(...)"
         raise WorkflowDefinitionError(
-            workflow, f"schedule= passes no arguments, but it needs {', '.join(needed)}; {advice}"
+            workflow, f"schedule= passes no arguments, but it needs {', '.join(required)}; {advice}"
         )
     return checked.text, checked.zone
 
 
 def warn_of_rule(name: str, rule: str) -> None:
-    """Log it if the rule of a schedule does not do what it seems to. Releases took such rules, so they stay valid."""
+    """Log a warning if a cron rule does not do what it seems to, such as ``*/90 * * * *``.
+
+    This is not an error, because earlier releases accepted such rules.
+    """
     import logging
 
     from osprotocol._lifecycle.cron import oversized_step
@@ -194,23 +216,28 @@ def warn_of_rule(name: str, rule: str) -> None:
 
 
 def run_options(
-    owner: str, options: RunOptions | RunOptionsDict | None, given: dict[str, Any], earlier: RunOptions | None = None
+    owner: str, options: RunOptions | RunOptionsDict | None, keywords: dict[str, Any], earlier: RunOptions | None = None
 ) -> RunOptions:
-    """Return `options` with the keyword overrides in `given` applied. None means not given.
+    """Combine run options from three sources, of which each overrides the one before.
 
-    An object replaces the `earlier` options. A dict, like keywords, changes only those that it names.
+    Args:
+        owner: the name of the call, for errors.
+        options: the second source. A `RunOptions` replaces `earlier` entirely; a dict changes only the options it
+            names.
+        keywords: the last source. A value of None means that the keyword was not given.
+        earlier: the first source; None for the defaults.
 
     Raises:
         InvalidOptionError: an option is invalid.
     """
     if isinstance(options, RunOptions):
-        return _changed(owner, options, given)
-    result = earlier or no_options()
+        return _changed(owner, options, keywords)
+    merged = earlier or no_options()
     if isinstance(options, dict):
-        result = _changed(owner, result, _keywords_in(owner, options))
+        merged = _changed(owner, merged, _keywords_in(owner, options))
     elif options is not None:
         raise InvalidOptionError(f"{owner}.options", f"must be RunOptions(...) or a dict, not {options!r:.60}")
-    return _changed(owner, result, given)
+    return _changed(owner, merged, keywords)
 
 
 def added_options(owner: str, earlier: RunOptions, added: RunOptions | dict[str, Any]) -> RunOptions:
@@ -222,6 +249,7 @@ def added_options(owner: str, earlier: RunOptions, added: RunOptions | dict[str,
 
 
 def _keywords_in(owner: str, options: Mapping[str, Any]) -> dict[str, Any]:
+    """Convert a dict of run options, whose keys may be in camelCase, to keywords for `_changed`."""
     keywords = by_python_name(options, (*RunOptions._parameters(), *_FIELD_BY_KEYWORD), owner)
     for keyword, field in _FIELD_BY_KEYWORD.items():
         if keyword in keywords and field in keywords:
@@ -229,8 +257,9 @@ def _keywords_in(owner: str, options: Mapping[str, Any]) -> dict[str, Any]:
     return keywords
 
 
-def _changed(owner: str, options: RunOptions, given: dict[str, Any]) -> RunOptions:
-    changes = {name: value for name, value in given.items() if value is not None}
+def _changed(owner: str, options: RunOptions, keywords: dict[str, Any]) -> RunOptions:
+    """Return `options` with `keywords` applied and their short forms converted. Values of None are ignored."""
+    changes = {name: value for name, value in keywords.items() if value is not None}
     if "timeout" in changes:
         changes["timeout"] = timeout_of(changes["timeout"], f"{owner}.timeout")
     if "retry" in changes:
@@ -249,11 +278,15 @@ def _changed(owner: str, options: RunOptions, given: dict[str, Any]) -> RunOptio
 
 
 def has_run_options(args: tuple[Any, ...], kwargs: dict[str, Any], parameters: Sequence[str]) -> bool:
-    """Return whether the arguments of a start seem to include options: as an object, a dict or keywords."""
+    """Return whether the arguments of a start seem to include run options, as an object, a dict or keywords.
+
+    An example is ``flow.start(7, timeout=60)``, which should use ``with_options``. This guess only improves the error
+    for arguments that were already rejected.
+    """
     names = {*_RUN_OPTIONS, *map(to_camel, _RUN_OPTIONS)}
     return not names.isdisjoint(kwargs.keys() - parameters) or any(
-        isinstance(one, RunOptions) or (isinstance(one, dict) and one and one.keys() <= names)
-        for one in (*args, *kwargs.values())
+        isinstance(argument, RunOptions) or (isinstance(argument, dict) and argument and argument.keys() <= names)
+        for argument in (*args, *kwargs.values())
     )
 
 
@@ -284,18 +317,21 @@ def approval_config(config: ApprovalConfig | ApprovalConfigDict | None, call: st
         changes["required_approvals"] = changes.pop("required")
     for name in ("timeout", "remind", "escalate"):
         if name in changes:
+            # The only duration that may be zero is the timeout of `wait_for_approval`.
             least = 0 if (call, name) == ("wait_for_approval", "timeout") else 1
             changes[f"{name}_ms"] = span_ms(changes.pop(name), f"{call}.{name}", least=least)
     changed = replace(config, **changes)
+    # Old releases only: a replay needs the original order of names that were passed as a set, which `replace` does not
+    # copy. The dataclass is frozen, so assign through `vars`.
     if config._order_by_set:
         vars(changed)["_order_by_set"] = config._order_by_set | changed._order_by_set
     return changed
 
 
-def _reject_unknown(owner: str, given: dict[str, Any], known: tuple[str, ...]) -> None:
-    for name in given:
-        if name not in known:
-            reject_option(owner, name, known)
+def _reject_unknown(owner: str, keywords: dict[str, Any], valid_names: tuple[str, ...]) -> None:
+    for name in keywords:
+        if name not in valid_names:
+            reject_option(owner, name, valid_names)
 
 
 def _retry(value: Any, option: str) -> Retry | None:

@@ -1,4 +1,7 @@
-"""The names under which a function receives the arguments of a call."""
+"""Names the arguments of a step's call, so that calls can be compared and described argument by argument.
+
+Unlike `inspect.Signature.bind`, this never rejects a call and applies no defaults.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,14 @@ from typing import Any
 
 @dataclass(frozen=True)
 class ParameterNames:
-    """The parameters of a function, by kind. `rest` and `extra` are the names of its ``*args`` and ``**kwargs``."""
+    """The names of a function's parameters, by kind.
+
+    Attributes:
+        `positional`: the parameters that can be passed by position, in order.
+        `keyword_only`: the keyword-only parameters.
+        `rest`: the name of ``*args``; "args" if the function has none.
+        `extra`: the name of ``**kwargs``; None if the function has none.
+    """
 
     positional: tuple[str, ...]
     keyword_only: tuple[str, ...]
@@ -21,17 +31,18 @@ class ParameterNames:
     @classmethod
     def of(cls, parameters: Sequence[Parameter]) -> ParameterNames:
         """Return the names in a signature."""
-        last = {one.kind: one.name for one in parameters}
+        name_by_kind = {parameter.kind: parameter.name for parameter in parameters}
         return cls(
-            tuple([one.name for one in parameters if one.kind < Parameter.VAR_POSITIONAL]),
-            tuple([one.name for one in parameters if one.kind is Parameter.KEYWORD_ONLY]),
-            last.get(Parameter.VAR_POSITIONAL, "args"),
-            last.get(Parameter.VAR_KEYWORD),
+            # The kinds that sort before VAR_POSITIONAL are POSITIONAL_ONLY and POSITIONAL_OR_KEYWORD.
+            tuple([parameter.name for parameter in parameters if parameter.kind < Parameter.VAR_POSITIONAL]),
+            tuple([parameter.name for parameter in parameters if parameter.kind is Parameter.KEYWORD_ONLY]),
+            name_by_kind.get(Parameter.VAR_POSITIONAL, "args"),
+            name_by_kind.get(Parameter.VAR_KEYWORD),
         )
 
     @cached_property
     def without_self(self) -> ParameterNames:
-        """The same for a bound method."""
+        """The names without the first parameter, for a bound method."""
         return replace(self, positional=self.positional[1:])
 
     @cached_property
@@ -40,15 +51,29 @@ class ParameterNames:
         return self.positional + self.keyword_only
 
     def bind(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> dict[str, Any]:
-        """Return the arguments of a call by name. Keywords that cannot be the name of a parameter count as one."""
+        """Return the arguments of a call by name.
+
+        Surplus positional arguments become one list under `rest`. Keywords normally keep their own names. But if any
+        keyword is not an identifier, or clashes with a positional argument's name, all keywords that match no free
+        parameter become one dict under `extra`.
+        """
         bound = dict(zip(self.positional, args, strict=False))
         if len(args) > len(bound):
             bound[self.rest] = list(args[len(bound) :])
         if all(name.isidentifier() and name not in bound for name in kwargs):
             return bound | dict(kwargs)
-        own = {name: value for name, value in kwargs.items() if name in self.declared and name not in bound}
-        return bound | own | {self.extra or "kwargs": {name: kwargs[name] for name in kwargs if name not in own}}
+        declared_keywords = {
+            name: value for name, value in kwargs.items() if name in self.declared and name not in bound
+        }
+        return (
+            bound
+            | declared_keywords
+            | {self.extra or "kwargs": {name: kwargs[name] for name in kwargs if name not in declared_keywords}}
+        )
 
     def covers(self, chosen: Collection[str], name: str) -> bool:
-        """Return whether an argument belongs to one of the `chosen` parameters."""
+        """Return whether the argument `name` from `bind` belongs to one of the `chosen` parameters.
+
+        Choosing ``**kwargs`` covers every keyword that has no parameter of its own.
+        """
         return name in chosen or (self.extra in chosen and name not in (*self.declared, self.rest))

@@ -1,4 +1,16 @@
-"""`Parameters`: a workflow's parameters besides its context. Input is stored as a JSON object of named fields."""
+"""Converts between the arguments of a workflow's call and the input that is stored with its run.
+
+The *input* is a JSON object with a named field for each parameter except the context. `Parameters` builds a TypedDict
+of those fields, and a `Codec` validates it with pydantic. There are three directions:
+
+- `dump` turns a Python call into an input.
+- `load` turns a stored input back into a call.
+- `read` turns JSON from an outside caller, such as HTTP or the command line, into a call.
+
+An outside caller may send a *bare* value: just the argument, as in ``7`` instead of ``{"order": 7}``. That is ambiguous
+if the argument is itself an object, so `named` and the functions after it guess from the JSON Schema. A *loss* is a
+part of an argument that does not survive serialization. `call_parameters.py` has the subclass for tasks.
+"""
 
 from __future__ import annotations
 
@@ -29,6 +41,7 @@ from osprotocol._values.type_metadata import ValueWithMetadata, has_metadata, me
 from osprotocol.errors import InvalidValueError
 
 _NAMED = "named:"
+"""The prefix of an input's digest. Release 0.1 wrote no prefix, and stored bare values."""
 
 Arguments: TypeAlias = tuple[tuple[Any, ...], dict[str, Any]]
 """The positional and keyword arguments of a call."""
@@ -49,7 +62,7 @@ class Parameters:
         positional: how many leading parameters are positional-only.
 
     Attributes:
-        what: how errors name the input.
+        what: the name of the input in error messages.
         strict: whether losing any part of an argument in serialization is an error.
     """
 
@@ -60,28 +73,28 @@ class Parameters:
         self._is_remote = self.strict = False
         self._positional = self._names[:positional]
         # A renamed parameter must never fall back to its default, so unknown fields are rejected.
-        kinds = {name: with_binary_support(kind) for name, kind in types.items()}
-        kinds |= {name: _optional(kinds[name], default) for name, default in defaults.items()}
-        fields: Any = cast(Any, TypedDict)(owner, kinds)
-        fields.__pydantic_config__ = ConfigDict(
+        annotation_by_name = {name: with_binary_support(annotation) for name, annotation in types.items()}
+        annotation_by_name |= {name: _optional(annotation_by_name[name], default) for name, default in defaults.items()}
+        typed_dict: Any = cast(Any, TypedDict)(owner, annotation_by_name)
+        typed_dict.__pydantic_config__ = ConfigDict(
             extra="forbid", validate_by_name=True, validate_by_alias=True, arbitrary_types_allowed=True
         )
         self._codec: Codec[dict[str, Any]] = Codec(
-            fields,
+            typed_dict,
             self.what,
-            is_lossless=all(kind in LOSSLESS_TYPES for kind in types.values()),
-            undeclared=[name for name, kind in types.items() if kind is Any],
+            is_lossless=all(annotation in LOSSLESS_TYPES for annotation in types.values()),
+            undeclared=[name for name, annotation in types.items() if annotation is Any],
             is_input=True,
         )
 
     @classmethod
     def of_schema(cls, owner: str, schema: Mapping[str, Any] | None) -> Parameters:
-        """Return the parameters of a remote workflow. The server validates arguments and applies defaults."""
-        found = cls(owner, dict.fromkeys((schema or {}).get("properties", ()), Any), {})
-        found.schema = None if schema is None else dict(schema)
-        found._codec = Codec(dict[str, Any], found.what, is_input=True)
-        found._is_remote = True
-        return found
+        """Return the parameters of a workflow that only a server has. The server validates and applies defaults."""
+        parameters = cls(owner, dict.fromkeys((schema or {}).get("properties", ()), Any), {})
+        parameters.schema = None if schema is None else dict(schema)
+        parameters._codec = Codec(dict[str, Any], parameters.what, is_input=True)
+        parameters._is_remote = True
+        return parameters
 
     @cached_property
     def schema(self) -> dict[str, Any] | None:
@@ -93,17 +106,18 @@ class Parameters:
     @cached_property
     def has_sets(self) -> bool:
         """Whether any parameter's type contains a set."""
+        # Searching the text of pydantic's core schema finds a type at any depth. `has_records` does the same.
         return re.search(r"'type': '(frozen)?set'", repr(self._codec.prepare().schema)) is not None
 
     @cached_property
     def has_records(self) -> bool:
-        """Whether any parameter's type contains a type with fields, which may ignore unknown ones."""
-        found = re.findall(r"'type': '(?:model|dataclass|typed-dict)'", repr(self._codec.prepare().schema))
-        return len(found) > 1  # the first match is the object of parameters itself
+        """Whether any parameter's type contains a model, dataclass or TypedDict, which may ignore unknown fields."""
+        matches = re.findall(r"'type': '(?:model|dataclass|typed-dict)'", repr(self._codec.prepare().schema))
+        return len(matches) > 1  # the first match is the object of parameters itself
 
     @cached_property
     def are_plain_json(self) -> bool:
-        """Whether an input without type metadata loads as new objects of JSON's own classes, and runs no user code."""
+        """Whether loading an input without type metadata creates only new, plain JSON values, and runs no user code."""
         if not SCALARS.issuperset(map(type, self._defaults.values())):
             return False
         schema = self._codec.prepare().schema
@@ -115,15 +129,20 @@ class Parameters:
 
     @cached_property
     def lenient(self) -> Parameters:
-        """The same, but ignoring unknown fields. Otherwise a plain dataclass rejects them, as the parameters do."""
-        strict, found = self._codec.annotation, copy(self)
-        fields: Any = cast(Any, TypedDict)(strict.__name__, strict.__annotations__)
-        fields.__pydantic_config__ = strict.__pydantic_config__ | {"extra": "ignore"}
-        found._codec = Codec(fields, self.what, is_input=True)
-        return found
+        """A copy of these parameters that ignores unknown fields.
+
+        A plain dataclass in an argument inherits the input's ``extra="forbid"``, so a stored input would stop loading
+        once one of its fields is removed. The runtime then falls back to this copy.
+        """
+        strict_dict, parameters = self._codec.annotation, copy(self)
+        lenient_dict: Any = cast(Any, TypedDict)(strict_dict.__name__, strict_dict.__annotations__)
+        lenient_dict.__pydantic_config__ = strict_dict.__pydantic_config__ | {"extra": "ignore"}
+        parameters._codec = Codec(lenient_dict, self.what, is_input=True)
+        return parameters
 
     def has_unknown(self, error: InvalidValueError) -> bool:
         """Return whether an input was rejected for an argument that has no parameter."""
+        # "$.name" is an argument, whereas "$.name.field" is a field inside one.
         return any(path.count(".") == 1 for path in unknown_fields(error))
 
     def as_loaded(self, arguments: Arguments) -> tuple[Codec[Any], dict[str, Any]]:
@@ -131,13 +150,14 @@ class Parameters:
         return self._codec, self._values(arguments)
 
     def _values(self, arguments: Arguments) -> dict[str, Any]:
-        """The inverse of `_arguments`."""
+        """Convert a call's ``(args, kwargs)``, as `_arguments` returns them, back to values by parameter name."""
         return dict(zip(self._positional, arguments[0], strict=True)) | arguments[1]
 
     def without_removed(self, data: str | bytes, error: InvalidValueError) -> tuple[str, dict[str, Any]] | None:
-        """Return a stored input without the arguments of removed parameters, and those arguments by path.
+        """Repair a stored input that `load` has rejected with `error`, by dropping the arguments of removed parameters.
 
-        Returns None if `error` has other problems too, or if a parameter has no argument: it may have been renamed.
+        Returns the new input, and the dropped arguments by path. Returns None if `error` has other problems too, or if
+        a current parameter has no argument, since that parameter may have been renamed rather than removed.
         """
         stored = from_json(data)
         unknown = unknown_fields(error)
@@ -161,11 +181,11 @@ class Parameters:
             raise InvalidValueError(
                 self.what, (("$", f"the workflow takes {takes}, but {len(args)} values were given"),)
             )
-        given = dict(zip(self._names, args, strict=False))
-        twice = given.keys() & kwargs.keys()
-        if twice:
-            raise InvalidValueError(self.what, tuple((f"$.{name}", "is given twice") for name in sorted(twice)))
-        return self._codec.dump({**self._defaults, **given, **kwargs}, report or self._warn)[0]
+        positional_values = dict(zip(self._names, args, strict=False))
+        duplicates = positional_values.keys() & kwargs.keys()
+        if duplicates:
+            raise InvalidValueError(self.what, tuple((f"$.{name}", "is given twice") for name in sorted(duplicates)))
+        return self._codec.dump({**self._defaults, **positional_values, **kwargs}, report or self._warn)[0]
 
     def dump_with_losses(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[bytes, tuple[Loss, ...]]:
         """Like `dump`, but also return the losses, for a caller that learns only later whether they matter."""
@@ -178,7 +198,8 @@ class Parameters:
     def read(self, value: Any) -> Arguments:
         """Convert a JSON value from an outside caller to the arguments of a call.
 
-        Tries the interpretation of `named` first. If that fails and there is one parameter, the value is its argument.
+        This tries the interpretation of `named` first. If that fails and the workflow has one parameter, it tries the
+        whole value as the argument.
 
         Raises:
             InvalidValueError: the value does not match the parameters.
@@ -189,6 +210,7 @@ class Parameters:
         try:
             return self.read_named(fields)
         except InvalidValueError:
+            # If `named` has wrapped the value, the bare interpretation is the one that has just failed.
             is_untried = value is None or fields is value
             arguments = self._read_bare(value) if len(self._names) == 1 and is_untried else None
             if arguments is None:
@@ -213,26 +235,40 @@ class Parameters:
         return self._codec.load(encode(rewritten))
 
     def _read_bare(self, value: dict[str, Any] | None) -> Arguments | None:
-        """Read a value as the only argument; return None if it looks like a mistake in a named argument instead.
+        """Read a value as the workflow's only argument.
+
+        Returns None if the value looks like a mistake in named fields instead, so that `read` raises its first error.
 
         Raises:
-            InvalidValueError: it has fields of the argument's type, but is not valid for it.
+            InvalidValueError: the value has fields of the argument's type, but is not valid for that type.
         """
-        name, given = self._names[0], value or {}
-        declared = bare_fields(self.schema)
-        if declared and name not in declared and isinstance(given.get(name), dict) and self._takes_empty_object():
+        name, given_fields = self._names[0], value or {}
+        declared_fields = bare_fields(self.schema)
+        # The caller did write {name: {...}}, and that was invalid. Read as a bare value, it would be ignored as an
+        # unknown field, and a type whose fields all have defaults would hide the mistake.
+        if (
+            declared_fields
+            and name not in declared_fields
+            and isinstance(given_fields.get(name), dict)
+            and self._takes_empty_object()
+        ):
             return None
         try:
             values = self._load_given({name: value})
         except InvalidValueError:
-            if (given.keys() - {name}) & declared.keys():
+            if (given_fields.keys() - {name}) & declared_fields.keys():
                 raise
             return None
         # A model ignores unknown fields, so if all its fields have defaults, it would accept any typo.
-        is_ignored = given and not given.keys() & declared.keys() and not _keeps_any(values[name], given)
+        is_ignored = (
+            given_fields
+            and not given_fields.keys() & declared_fields.keys()
+            and not _keeps_any(values[name], given_fields)
+        )
         return None if is_ignored and self._takes_empty_object() else self._arguments(values)
 
     def _takes_empty_object(self) -> bool:
+        """Return whether ``{}`` is a valid argument for the only parameter."""
         try:
             self.read_named({self._names[0]: {}})
         except InvalidValueError:
@@ -240,7 +276,10 @@ class Parameters:
         return True
 
     def dump_given(self, value: Any) -> bytes:
-        """Return the JSON of the arguments from `read`. A client's `dump` wrote any value with type metadata.
+        """Validate a JSON value from an outside caller, and return the input to store.
+
+        A value with type metadata was written by a Python client's `dump`, so it is loaded exactly. Any other value is
+        interpreted by `read`.
 
         Raises:
             InvalidValueError: the value does not match the parameters.
@@ -249,10 +288,12 @@ class Parameters:
         return self.dump(*(self.load(encode(value) + metadata) if metadata else self.read(value)))
 
     def load(self, data: str | bytes, digest: str = _NAMED) -> Arguments:
-        """Return the arguments of a call from its stored input and `digest_of_input`.
+        """Return the arguments of a call from its stored input.
+
+        `digest` is the run's `digest_of_input`, whose prefix tells the format. The default is the current format.
 
         Raises:
-            InvalidValueError: they no longer match the parameters.
+            InvalidValueError: the input no longer matches the parameters.
         """
         if digest.startswith(_NAMED):
             return self._arguments(self._codec.load(data))
@@ -263,24 +304,35 @@ class Parameters:
     ) -> bool:
         """Return whether a stored input equals that of a new call, when the current types load both.
 
-        With `as_written`, equal values with different JSON differ, such as 1 and 1.0; the order of sets and keys does
-        not count. With `exactly`, their type metadata must match too. Earlier releases wrote none.
+        Args:
+            stored: the input of an existing run.
+            digest: that run's `digest_of_input`.
+            data: the input of the new call.
+            as_written: treat equal values with different JSON as different, such as 1 and 1.0. The order of sets and
+                keys never counts.
+            exactly: also require the same type metadata, which earlier releases did not write.
 
         Raises:
             InvalidValueError: the stored input does not match the current types.
         """
-        known = self.dump(*self.load(stored, digest), lambda what, losses: None)
-        is_bare = (
+        # Rewrite the stored input with the current types and defaults, ignoring losses, so that the bytes compare.
+        rewritten = self.dump(*self.load(stored, digest), lambda what, losses: None)
+        # A stored input without type metadata may come from a release that wrote none, so compare only the JSON, unless
+        # the new input needs its metadata to load as the right classes. `digest_form` strips the metadata that digests
+        # do not cover.
+        ignores_metadata = (
             not exactly
             and not metadata_of(digest_form(metadata_of(stored).encode()))
             and not provenance_of(data).is_needed
         )
-        if known == data or (is_bare and without_metadata(known) == without_metadata(data)):
+        if rewritten == data or (ignores_metadata and without_metadata(rewritten) == without_metadata(data)):
             return True
-        if exactly and notes_in(digest_form(known)) != notes_in(digest_form(data)):
+        if exactly and notes_in(digest_form(rewritten)) != notes_in(digest_form(data)):
             return False
-        one, other = self._codec.load(known), self._codec.load(data)
-        return is_same(one, other) and (not as_written or canonical(one) == canonical(other))
+        stored_values, new_values = self._codec.load(rewritten), self._codec.load(data)
+        return is_same(stored_values, new_values) and (
+            not as_written or canonical(stored_values) == canonical(new_values)
+        )
 
     def _load_bare(self, data: str) -> dict[str, Any]:
         """Load an input of version 0.1, which stored the value of its one parameter alone, or null without one."""
@@ -294,19 +346,21 @@ class Parameters:
             return self._codec.load("{}")
 
     def _arguments(self, values: dict[str, Any]) -> Arguments:
+        """Convert values by name to ``(args, kwargs)``. Only positional-only parameters are passed by position."""
         values = {**self._defaults, **values} if self._positional else values
         return tuple(map(values.pop, self._positional)), values
 
 
-def _optional(kind: Any, default: Any) -> Any:
+def _optional(annotation: Any, default: Any) -> Any:
     """Return the type of an optional field, with its default in the JSON Schema."""
+    # Converting an iterator to JSON would use it up.
     if kind_of(default) == "iterator":
-        return NotRequired[kind]
+        return NotRequired[annotation]
     try:
         schema_extra = {"default": to_jsonable_python(default)}
     except PydanticSerializationError:
-        return NotRequired[kind]
-    return NotRequired[Annotated[kind, Field(json_schema_extra=schema_extra)]]
+        return NotRequired[annotation]
+    return NotRequired[Annotated[annotation, Field(json_schema_extra=schema_extra)]]
 
 
 def _keeps_any(argument: Any, given: Mapping[str, Any]) -> bool:
@@ -319,10 +373,11 @@ def _keeps_any(argument: Any, given: Mapping[str, Any]) -> bool:
 
 
 def named(value: Any, schema: Mapping[str, Any] | None) -> Any:
-    """Return an input as an object of named fields. If one argument is enough, its bare value is accepted.
+    """Return an outside caller's value as an object of named fields, wrapping it if it is a bare value.
 
-    An object counts as a bare value only if it has fields of the argument's type, and that type has no field with
-    the argument's name.
+    A value can be bare only if one argument is enough (`only_name`). For a parameter ``order`` whose type has the field
+    ``id``, both ``7`` and ``{"id": 7}`` are wrapped as ``{"order": ...}``. An object is returned unchanged if it has
+    the key ``order``, if it has none of the type's fields, or if the type itself has a field ``order``.
 
     Args:
         value: a JSON value; None for no input.
@@ -330,32 +385,38 @@ def named(value: Any, schema: Mapping[str, Any] | None) -> Any:
     """
     if value is None:
         return {}
-    only = only_name(schema)
-    if schema is None or only is None:
+    parameter = only_name(schema)
+    if schema is None or parameter is None:
         return value
     if isinstance(value, dict):
-        fields = properties_of(schema["properties"][only], schema)
-        if only in value or only in fields or not fields.keys() & value.keys():
+        declared_fields = properties_of(schema["properties"][parameter], schema)
+        if parameter in value or parameter in declared_fields or not declared_fields.keys() & value.keys():
             return value
-    return {only: value}
+    return {parameter: value}
 
 
 def named_by_shape(value: Any, schema: Mapping[str, Any] | None) -> Any:
     """Like `named`, but also wrap an object that can only be the argument of a one-parameter workflow.
 
-    For callers that cannot validate the input: only a server has the types, or a person has yet to complete it.
+    This is for callers that cannot try both interpretations as `Parameters.read` does, because only a server has the
+    types, or because a person has yet to complete the input.
     """
-    only, declared = only_name(schema), bare_fields(schema)
-    if isinstance(value, dict) and (others := value.keys() - {only}):
-        is_misnamed = bool(declared) and only in value and only not in declared
-        if not is_misnamed and (others & declared.keys() or other_bare_fields(schema) is not None):
-            return {only: value}
+    parameter, declared_fields = only_name(schema), bare_fields(schema)
+    if isinstance(value, dict) and (other_keys := value.keys() - {parameter}):
+        # A value like {"order": ..., "id": 7}, where the type has no field "order", is a named input with a stray key.
+        is_misnamed = bool(declared_fields) and parameter in value and parameter not in declared_fields
+        if not is_misnamed and (other_keys & declared_fields.keys() or other_bare_fields(schema) is not None):
+            return {parameter: value}
     return named(value, schema)
 
 
 def bare_fields(schema: Mapping[str, Any] | None) -> dict[str, Any]:
     """Return the fields that the type of a workflow's only parameter declares, in any member of a union."""
-    return {name: kind for one in _bare_variants(schema) for name, kind in one.get("properties", {}).items()}
+    return {
+        name: field_schema
+        for variant in _bare_variants(schema)
+        for name, field_schema in variant.get("properties", {}).items()
+    }
 
 
 def other_bare_fields(schema: Mapping[str, Any] | None) -> Mapping[str, Any] | None:
@@ -364,11 +425,14 @@ def other_bare_fields(schema: Mapping[str, Any] | None) -> Mapping[str, Any] | N
 
 
 def _bare_variants(schema: Mapping[str, Any] | None) -> list[Mapping[str, Any]]:
-    kinds = list((schema or {}).get("properties", {}).values())
-    return expand_branches(kinds, schema or {}) if len(kinds) == 1 else []
+    parameter_schemas = list((schema or {}).get("properties", {}).values())
+    return expand_branches(parameter_schemas, schema or {}) if len(parameter_schemas) == 1 else []
 
 
 def only_name(schema: Mapping[str, Any] | None) -> str | None:
-    """Return the name of the one argument that is enough: the only required one, or the first if none is required."""
+    """Return the parameter that a bare value would fill: the only required one, or the first if none is required.
+
+    Returns None if several parameters are required, or if there are no parameters.
+    """
     names = (schema or {}).get("required") or tuple((schema or {}).get("properties", ()))[:1]
     return str(names[0]) if len(names) == 1 else None

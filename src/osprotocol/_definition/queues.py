@@ -1,4 +1,8 @@
-"""Queues: a worker executes the runs of the queues that it has chosen. A workflow or a start names the queue."""
+"""Validates the names of queues.
+
+Each run is in the queue that its workflow or its start names, and a worker executes only the runs of the queues that it
+has chosen.
+"""
 
 from __future__ import annotations
 
@@ -12,42 +16,42 @@ DEFAULT_QUEUE = "default"
 """The queue of the workflows that name none."""
 
 
-def queue_name(given: str | None) -> str:
-    """Return the queue that a decorator's option stands for.
+def queue_name(name: str | None) -> str:
+    """Validate a decorator's ``queue=`` and return the name. None means the default queue.
 
     Raises:
-        InvalidNameError: it is not a name.
+        InvalidNameError: the name is invalid.
     """
-    return DEFAULT_QUEUE if given is None else check_name(given, "queue name")
+    return DEFAULT_QUEUE if name is None else check_name(name, "queue name")
 
 
-def chosen_queues(given: object, option: str) -> frozenset[str]:
-    """Return the queues of a worker. Each text may have several names, separated by commas.
+def chosen_queues(setting: object, option: str) -> frozenset[str]:
+    """Parse the setting that chooses a worker's queues.
 
     Args:
-        given: a text or several; None means the default queue.
-        option: how errors name the setting.
+        setting: a string or several, each with names separated by commas; None means the default queue.
+        option: the name of the setting, for errors.
 
     Raises:
         InvalidOptionError: there is no name, or an invalid one.
     """
-    if given is None:
+    if setting is None:
         return frozenset((DEFAULT_QUEUE,))
-    texts: list[Any] = list(given) if isinstance(given, Iterable) and not isinstance(given, str) else [given]
+    texts: list[Any] = list(setting) if isinstance(setting, Iterable) and not isinstance(setting, str) else [setting]
     if not texts or not all(isinstance(text, str) for text in texts):
-        raise InvalidOptionError(option, f"must be one or more names of queues, not {given!r:.60}")
+        raise InvalidOptionError(option, f"must be one or more names of queues, not {setting!r:.60}")
     return frozenset(check_queue(name.strip(), option) for text in texts for name in text.split(","))
 
 
 def warn_of_undeclared(queues: frozenset[str], declared: Collection[str]) -> None:
-    """Log those of a worker's queues that none of its workflows has: they may be misspelled."""
-    known = sorted({DEFAULT_QUEUE, *declared})
-    for name in sorted(queues.difference(known)):
+    """Log a warning for each of a worker's `queues` that no workflow has `declared`, since it may be misspelled."""
+    declared_names = sorted({DEFAULT_QUEUE, *declared})
+    for name in sorted(queues.difference(declared_names)):
         import logging
         from difflib import get_close_matches  # slow to import
 
         logging.getLogger("osprotocol").warning(
             "no workflow of this process has the queue %r, so it gets only the runs that are started with that queue%s",
             name,
-            "".join(f"; did you mean {similar!r}?" for similar in get_close_matches(name.lower(), known, 1)),
+            "".join(f"; did you mean {similar!r}?" for similar in get_close_matches(name.lower(), declared_names, 1)),
         )

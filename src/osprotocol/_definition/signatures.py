@@ -1,4 +1,12 @@
-"""What a function's signature decides: how its result is stored, and what its title may show."""
+"""Builds the objects that depend on a function's annotations: the codec of its result, and its title template.
+
+A decorator may run before an annotation can be resolved, as with a class that is defined later in the file.
+`Annotations.resolvable` returns only those that resolve already. For the others, `deferred` returns a proxy that builds
+the object on first use.
+
+Throughout, `what` names the result in error messages. `is_task_kept` is None except for the step of a task, where it is
+False if the task has ``keep=0``.
+"""
 
 from __future__ import annotations
 
@@ -18,29 +26,37 @@ if TYPE_CHECKING:
 
 def step_result_codec(annotations: Annotations, what: str, is_task_kept: bool | None) -> Codec[Any]:
     """Return the codec of a step's result. A type that is defined later is resolved on first use."""
-    found = annotations.resolvable("return")
-    make = functools.partial(result_codec, is_step_result=True, is_task_kept=is_task_kept)
-    return make(found["return"], what) if found else deferred(lambda: make(annotations.resolve("return", what), what))
+    resolved = annotations.resolvable("return")
+    make_codec = functools.partial(result_codec, is_step_result=True, is_task_kept=is_task_kept)
+    return (
+        make_codec(resolved["return"], what)
+        if resolved
+        else deferred(lambda: make_codec(annotations.resolve("return", what), what))
+    )
 
 
 def title_template(
     option: str, text: str, function: Callable[..., Any], annotations: Annotations, first: int = 0
 ) -> Title:
-    """The template that a decorator was given; `first` is the first parameter that it may name."""
+    """Parse a decorator's ``title=`` template, which may refer to the function's parameters.
+
+    `option` names the setting in errors. `first` is the index of the first parameter that the template may use, which
+    lets a workflow skip its context.
+    """
     from osprotocol._text.titles import Title
 
     parameters = parameters_of(function)[first:]
-    types = annotations.resolvable(*(one.name for one in parameters))
+    types = annotations.resolvable(*(parameter.name for parameter in parameters))
     title = Title(option, text, parameters, types)
-    missing = [one.name for one in parameters if one.name in title.names - types.keys()]
+    unresolved = [parameter.name for parameter in parameters if parameter.name in title.names - types.keys()]
 
-    def with_all_types() -> Title:  # they say what is secret
-        for name in missing:
-            with suppress(WorkflowDefinitionError):  # then it is as a parameter without an annotation
+    def with_all_types() -> Title:  # the types tell which arguments are secrets
+        for name in unresolved:
+            with suppress(WorkflowDefinitionError):  # then treat the parameter as having no annotation
                 types[name] = annotations.resolve(name, name)
         return Title(option, text, parameters, types)
 
-    return deferred(with_all_types) if missing else title
+    return deferred(with_all_types) if unresolved else title
 
 
 def result_codec(
@@ -50,7 +66,7 @@ def result_codec(
     from osprotocol._values.serialization.codec import Codec  # loads pydantic, which is slow to import
     from osprotocol._values.serialization.task_result import TaskResultCodec
 
-    # A workflow that only ends chapters never returns, and so says.
+    # A workflow that always ends with `ctx.continue_with` never returns, and may be annotated that way.
     annotation = None if annotation in (NoReturn, Never) else annotation
     if is_task_kept is None:
         return Codec(annotation, what, is_step_result=is_step_result)

@@ -1,4 +1,9 @@
-"""Checks `@step(transaction=...)` as far as that is possible without importing SQLAlchemy or Django."""
+"""Validates `@step(transaction=...)` at definition, as far as is possible without importing SQLAlchemy or Django.
+
+A transactional step commits its writes to the application's database together with a *receipt*, a row that records the
+step's result. `_runtime/receipts/` does that, and repeats some of these checks once it has a real session or
+connection.
+"""
 
 from __future__ import annotations
 
@@ -17,16 +22,19 @@ DIALECTS: Final = ("postgresql", "sqlite")
 OPTION: Final = "step.transaction"
 
 current: ContextVar[Any] = ContextVar("osprotocol_transaction", default=None)
-"""The session or connection of the transactional step that executes here."""
+"""The session or connection of the transactional step that is executing in this context; otherwise None."""
 declared: dict[str, tuple[TransactionSource, bool]] = {}
-"""By step name: its source, and whether the step is async. `osp worker` checks them again when it starts."""
+"""The source of each transactional step, and whether the step is async, by step name. `osp worker` checks these again
+when it starts."""
 
 
 def declare(step: str, source: TransactionSource, *, is_async: bool, other_options: dict[str, bool]) -> None:
-    """Check the transaction of a step that is being defined, and remember it.
+    """Validate the transaction of a step that is being defined, and add it to `declared`.
+
+    `other_options` has the options that cannot be combined with a transaction, and whether each is set.
 
     Raises:
-        InvalidOptionError: it cannot work, or not with one of the other options.
+        InvalidOptionError: the source is unusable, or one of `other_options` is set.
     """
     for name in (name for name, is_set in other_options.items() if is_set):
         raise InvalidOptionError(OPTION, f"of {step!r} cannot be combined with {name}=True; remove one of them")
@@ -35,10 +43,10 @@ def declare(step: str, source: TransactionSource, *, is_async: bool, other_optio
 
 
 def check_source(step: str, source: object, *, is_async: bool) -> None:
-    """Reject what cannot give this step a transaction.
+    """Check that `source` can provide a transaction for this step.
 
     Raises:
-        InvalidOptionError: with what to pass instead.
+        InvalidOptionError: the source is unusable. The message says what to pass instead.
     """
     if isinstance(source, str):
         _check_alias(step, source, is_async=is_async)
@@ -47,7 +55,9 @@ def check_source(step: str, source: object, *, is_async: bool) -> None:
     if not callable(source) or inspect.iscoroutinefunction(source) or _yields(source):
         advice = f"pass SQLAlchemy's {maker}(engine), or the alias of a Django database"
         raise InvalidOptionError(OPTION, f"of {step!r} is {_kind_of(source)}, not a session factory; {advice}")
-    factory = getattr(source, "session_factory", source)  # of a scoped session
+    # A `scoped_session` keeps its `sessionmaker` in `session_factory`. A `sessionmaker` has the session class in
+    # `class_` and the engine in `kw["bind"]`. Any other callable has none of these, and passes for now.
+    factory = getattr(source, "session_factory", source)
     session_class = factory if isinstance(factory, type) else getattr(factory, "class_", None)
     if isinstance(session_class, type):
         check_session_class(step, session_class, is_async=is_async)
@@ -59,26 +69,27 @@ def check_source(step: str, source: object, *, is_async: bool) -> None:
 def check_session_class(step: str, session_class: type, *, is_async: bool) -> None:
     """Reject a class that is not the kind of SQLAlchemy session that the step needs."""
     wanted = "AsyncSession" if is_async else "Session"
-    if not any(one.__name__ == wanted and one.__module__.startswith("sqlalchemy.") for one in session_class.__mro__):
+    if not any(base.__name__ == wanted and base.__module__.startswith("sqlalchemy.") for base in session_class.__mro__):
         need = "an 'async def' step needs async_sessionmaker" if is_async else "a 'def' step needs sessionmaker"
         raise InvalidOptionError(OPTION, f"of {step!r} makes objects of {session_class.__name__}, but {need}(engine)")
 
 
 def check_dialect(step: str, dialect: str) -> None:
-    """Reject a database in which we cannot keep receipts."""
+    """Reject a kind of database in which receipts cannot be stored."""
     if dialect not in DIALECTS:
         raise InvalidOptionError(OPTION, f"of {step!r} is a {dialect} database; use PostgreSQL or SQLite")
 
 
 def _check_alias(step: str, alias: str, *, is_async: bool) -> None:
-    if "://" in alias:  # not shown: it may have a password
+    """Check the alias of a Django database. Whether it exists is checked only if Django is already configured."""
+    if "://" in alias:  # the error omits the URL, which may contain a password
         raise InvalidOptionError(OPTION, f"of {step!r} is a URL; pass sessionmaker(create_engine(url))")
     if is_async:
         raise InvalidOptionError(OPTION, f"of {step!r}: Django has no transactions in async code; write 'def'")
     settings = getattr(sys.modules.get("django.conf"), "settings", None)
     if settings is not None and settings.configured and alias not in settings.DATABASES:
-        known = ", ".join(map(repr, settings.DATABASES)) or "nothing"
-        raise InvalidOptionError(OPTION, f"of {step!r} is {alias!r}, but Django's DATABASES has {known}")
+        aliases = ", ".join(map(repr, settings.DATABASES)) or "nothing"
+        raise InvalidOptionError(OPTION, f"of {step!r} is {alias!r}, but Django's DATABASES has {aliases}")
 
 
 def _yields(function: Callable[..., Any]) -> bool:

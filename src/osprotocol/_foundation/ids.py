@@ -78,7 +78,7 @@ class Ids:
         return _base32(self.bits(60), 12)
 
     def run_id(self, now: int) -> str:
-        """A new run id: 20 characters, the first nine the time in milliseconds."""
+        """Return a new run id: 9 characters for the millisecond of `now` (in microseconds), then 11 random ones."""
         now //= 1_000
         if now != self._millisecond:
             self._millisecond, self._time = now, _base32(now, _TIME_CHARACTERS)

@@ -1,6 +1,10 @@
-"""Every limit of the system, in one place, so that an error can name the one that it met.
+"""Every limit of the system, in one place, so that an error can name the limit that was exceeded.
 
-Sizes are bytes of UTF-8 encoded JSON or text, durations are milliseconds, counts are plain numbers.
+Sizes are in bytes of UTF-8 encoded JSON or text, durations are in milliseconds, and counts are plain numbers.
+
+Users see these constants: errors quote their names, and `docs/limits.md` lists each with its docstring, which says what
+the limit applies to. A new limit also needs an entry in `tests/protocol/limit_samples.py`, in the same order, that says
+what happens beyond it.
 """
 
 from __future__ import annotations

@@ -71,7 +71,7 @@ class RootHandler(logging.Handler):
         return True
 
     def explain_ignored_basic_config(self) -> None:
-        """Warn that ``basicConfig`` has done nothing, because this handler is there."""
+        """Warn that ``basicConfig`` had no effect, because the root logger already has this handler."""
         _log.warning(
             "logging.basicConfig() has no effect here, because osprotocol has added a handler to the root logger; "
             "call it when your module is imported, or pass force=True"

@@ -47,7 +47,7 @@ async def _nothing() -> None:
 
 
 async def cancel_all(*tasks: asyncio.Task[Any] | None) -> None:
-    """Cancel tasks, and wait until they have ended; None is one that never began."""
+    """Cancel tasks and wait until they have ended, ignoring their errors. Any None is skipped."""
     started = [task for task in tasks if task is not None]
     for task in started:
         task.cancel()

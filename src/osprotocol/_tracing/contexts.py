@@ -1,8 +1,12 @@
-"""Trace contexts as text: as a run stores them, and as HTTP carries them. This needs no OpenTelemetry.
+"""Represents trace contexts as text, as a run stores them and as HTTP carries them, without OpenTelemetry.
 
-A context is a W3C ``traceparent``, followed by a space and the ``tracestate`` if there is one. A new run stores its
-cause instead, as `under` or `after` give it. The first process with a tracer that changes the run replaces that with
-the context of the run's start span, so processes without a tracer pass a trace on.
+A *context* identifies a span. It is a W3C ``traceparent`` (``version-traceid-spanid-flags``), followed by a space and
+the ``tracestate`` if there is one.
+
+A new run does not have a span yet, so it stores its *cause*: ``under:CONTEXT`` to become a child of that span, or
+``after:CONTEXT`` to begin a new trace with a link to it. The first process with a tracer that changes the run creates
+the run's start span, and replaces the cause with that span's context. In this way, processes without a tracer still
+pass a trace on.
 """
 
 from __future__ import annotations
@@ -12,24 +16,31 @@ from contextvars import ContextVar
 
 UNDER, AFTER = "under:", "after:"
 _TRACEPARENT = re.compile(r"(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}")
+"""Matches the beginning of a valid ``traceparent``. The standard forbids the version ff, and ids that are all zeros."""
 _TRACESTATE = re.compile(r"[ -~]{1,512}")
 
 given_context: ContextVar[str | None] = ContextVar("osprotocol_trace", default=None)
-"""The context of a caller in another thread or process, or "" if it has none. It overrides the current span."""
+"""The context of a caller in another thread or process, which overrides the current span.
+
+An empty string means that the caller has no context. None means that there is no override.
+"""
 
 
 def has_begun(stored: str | None) -> bool:
-    """Return whether a run's stored context is that of its start span."""
+    """Return whether a run's stored value is the context of its start span, rather than a cause or None."""
     return stored is not None and not stored.startswith((UNDER, AFTER))
 
 
 def under(context: str | None) -> str | None:
-    """Return the cause of a run that joins the trace of a caller, or of another run."""
+    """Return the cause for a run that joins the trace of a caller or of another run; None without a context.
+
+    If the other run still has only a cause, the new run gets the same cause.
+    """
     return f"{UNDER}{context}" if context and has_begun(context) else context or None
 
 
 def after(stored: str | None) -> str | None:
-    """Return the cause of a run or chapter that begins a trace with a link to an earlier one."""
+    """Return the cause for a run or chapter that begins a new trace, linked to what an earlier run has `stored`."""
     return None if stored is None else f"{AFTER}{stored.removeprefix(UNDER).removeprefix(AFTER)}"
 
 
@@ -45,12 +56,13 @@ def to_headers(context: str | None) -> dict[str, str]:
 
 
 def from_headers(traceparent: str, tracestate: str) -> str | None:
-    """Return the context in HTTP headers. As the standard says, an invalid header counts as none."""
+    """Return the context in HTTP headers, or None. As the standard requires, an invalid header counts as absent."""
     traceparent = traceparent.strip()
-    found = _TRACEPARENT.match(traceparent)
-    if found is None:
+    match = _TRACEPARENT.match(traceparent)
+    if match is None:
         return None
-    if (rest := traceparent[found.end() :]) and (traceparent.startswith("00") or rest[0] != "-"):
-        return None  # only later versions may have more fields
-    context = f"00{found[0][2:]}"
+    if (rest := traceparent[match.end() :]) and (traceparent.startswith("00") or rest[0] != "-"):
+        return None  # only versions after 00 may have more fields, each after a hyphen
+    # Only the fields of version 00 are kept, so store that version.
+    context = f"00{match[0][2:]}"
     return f"{context} {tracestate}" if _TRACESTATE.fullmatch(tracestate) else context

@@ -1,4 +1,9 @@
-"""`ErrorLog`: how background loops report the errors that they survive."""
+"""`ErrorLog`, through which background loops report the errors that they survive, and tests that classify errors.
+
+A loop may hit the same error many times a second, and the error's text may contain secrets. So each *cause* is logged
+only once, and redacted. A cause is the combination of what failed, the error's type, and the error's text without the
+words that contain digits.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +24,10 @@ _QUIET_S = 600.0
 """A cause that has not occurred for this long is logged again when it returns."""
 _CHARACTERS = 500
 _URL_PATH = re.compile(r"(://[^\s/?#]*)[/?#]\S+")
-"""The URL of a webhook is its secret."""
+"""Matches a URL, with its scheme's ``://`` and host as group 1. The rest is masked, since a webhook's path is a
+secret."""
 _NUMBERED_WORD = re.compile(r"\b[^\W\d]*\d\w*")
+"""Matches a word that contains a digit, such as an id or a port, which may differ between repetitions of one cause."""
 
 
 class ErrorLog:
@@ -36,11 +43,16 @@ class ErrorLog:
         self._log = logging.getLogger(logger)
         self._handles_credentials = handles_credentials
         self._seen_at: OrderedDict[tuple[str, type, str], float] = OrderedDict()
+        """When each cause last occurred, in monotonic seconds, oldest first."""
         self._lock = threading.Lock()
 
     @contextmanager
     def guard(self, problem: str, *, unless: Callable[[Exception], bool] | None = None) -> Iterator[None]:
-        """Report an exception of the block instead of raising it, `unless` it is one that concerns the whole loop."""
+        """Report an exception of the block instead of raising it.
+
+        An exception for which `unless` returns True is raised anyway. That is for errors that concern the whole loop
+        rather than one item, as with `is_outage`.
+        """
         try:
             yield
         except Exception as error:
@@ -59,10 +71,11 @@ class ErrorLog:
             self._log.error("%s: %s", problem, text, extra={"is_outage": is_outage(error)})
             return
         # Not `exc_info`: handlers would print the original text of the error and of its causes.
-        stack = "".join(f"\n  {one.filename}:{one.lineno} in {one.name}" for one in _frames(error))
+        stack = "".join(f"\n  {frame.filename}:{frame.lineno} in {frame.name}" for frame in _frames(error))
         self._log.error("%s: %s%s", problem, type(error).__name__ if self._handles_credentials else text, stack)
 
     def _is_new(self, cause: tuple[str, type, str]) -> bool:
+        """Record an occurrence of a cause, and return whether it is the first within `_QUIET_S`."""
         now = monotonic_s()
         with self._lock:
             while self._seen_at and now - next(iter(self._seen_at.values())) > _QUIET_S:
@@ -73,12 +86,16 @@ class ErrorLog:
 
 
 def is_refusal(error: BaseException) -> bool:
-    """Whether an error is an ordinary answer, such as that a run has ended meanwhile, and no fault."""
+    """Return whether an error is an ordinary rejection, such as for a run that has ended, rather than a fault."""
     return isinstance(error, OSProtocolError) and not isinstance(error, EngineError)
 
 
 def is_interrupt(error: BaseException) -> bool:
-    """Whether no start fails with such an error, so that it is taken for that of the caller's signal handler."""
+    """Return whether an error that was raised during a start probably came from the caller's signal handler.
+
+    A start itself fails only with osprotocol's errors, and never with `StepTimedOutError`. So anything else, such as
+    `KeyboardInterrupt`, is assumed to have interrupted it.
+    """
     is_soft_limit = isinstance(error, StepTimedOutError)  # from our own handler, in a step process
     return is_soft_limit or not isinstance(error, OSProtocolError)
 
@@ -89,7 +106,7 @@ def is_outage(error: BaseException) -> bool:
 
 
 def describe(error: BaseException) -> str:
-    """An error in one line, without secrets."""
+    """Return an error as one line of limited length, with secrets redacted."""
     try:
         text = " ".join(str(error).split())
     except Exception:  # noqa: BLE001 - a broken `__str__` must not hide the error
@@ -101,4 +118,5 @@ def describe(error: BaseException) -> str:
 
 
 def _frames(error: BaseException) -> list[traceback.FrameSummary]:
-    return [one for one in traceback.extract_tb(error.__traceback__) if one.filename != __file__]
+    """Return the frames of an error's traceback, without the frame of `ErrorLog.guard`."""
+    return [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename != __file__]

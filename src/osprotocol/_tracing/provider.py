@@ -1,4 +1,8 @@
-"""Finds the application's tracer provider, without importing OpenTelemetry."""
+"""Finds the application's OpenTelemetry tracer, without importing OpenTelemetry.
+
+Tracing is optional, and should cost nothing when unused. So `tracer.py`, which does import OpenTelemetry, is loaded
+only once the application has set a tracer provider.
+"""
 
 from __future__ import annotations
 
@@ -11,13 +15,15 @@ if TYPE_CHECKING:
     from osprotocol._tracing.tracer import Tracer
 
 API = "opentelemetry.trace"
-"""Paths that every run takes look for this in `sys.modules` before they call anything here."""
+"""The name of OpenTelemetry's tracing module. For speed, hot paths look for it in `sys.modules` before calling here."""
 
 
 def current_tracer() -> Tracer | None:
-    """Return the tracer of the application's provider; None as long as it has not set one."""
+    """Return the tracer for the application's provider; None if no provider is set, or if it is disabled."""
     api = sys.modules.get(API)
-    # Libraries import the API anyway. Without a provider, `get_tracer_provider` reads the environment each time.
+    # Other libraries import the API even when tracing is off. Check its private global first, because without a
+    # provider, `get_tracer_provider` reads the environment on each call. If a version of the API lacks that global, the
+    # default (`api`, which is not None) continues to the public way.
     if api is None or getattr(api, "_TRACER_PROVIDER", api) is None:
         return None
     from osprotocol._tracing.tracer import global_tracer
@@ -26,9 +32,9 @@ def current_tracer() -> Tracer | None:
 
 
 def caller_context() -> str | None:
-    """Return the context of the span in which the caller is."""
-    given = given_context.get()
-    if given is not None:
-        return given or None
+    """Return the trace context of the caller's current span, as text (see `contexts.py`); None if there is none."""
+    override = given_context.get()
+    if override is not None:
+        return override or None
     tracer = current_tracer()
     return None if tracer is None else tracer.current_context()

@@ -1,4 +1,12 @@
-"""`Tracer`: the spans of runs, with the API of OpenTelemetry. It logs the errors of processors and exporters."""
+"""Creates the spans of runs through the OpenTelemetry API. Get a `Tracer` from `current_tracer` in `provider.py`.
+
+A run outlives a process, so a span's parent is passed as a *context*: the text form that `contexts.py` defines. Times
+are microseconds since 1970. Samplers, processors and exporters are the application's code and must not fail a run, so
+their errors are only logged.
+
+A replay executes workflow code again, including any spans that the code creates. `Tracer.enter` and `_UserSpans` work
+together to drop those duplicates.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +32,12 @@ _errors = ErrorLog()
 
 
 class _Code(NamedTuple):
-    """The code of a run that executes in a context: the attributes of its spans, and whether it is a replay."""
+    """What `Tracer.enter` has set for the workflow or step code that is executing.
+
+    Attributes:
+        `attributes`: added to each span that the code starts.
+        `is_repeating`: returns whether the code is being replayed at the moment; None if its spans are never dropped.
+    """
 
     attributes: Attributes
     is_repeating: Callable[[], bool] | None
@@ -37,7 +50,8 @@ class Span:
     """A span that has started.
 
     Attributes:
-        context: for its children; None if the provider is disabled.
+        `span`: OpenTelemetry's span.
+        `context`: the span's context as text, to pass to its children; None if the provider is disabled.
     """
 
     def __init__(self, span: trace.Span, started_at: int) -> None:
@@ -46,7 +60,10 @@ class Span:
         self._started_at = started_at
 
     def end(self, at: int, attributes: Attributes | None = None, error_type: str | None = None) -> None:
-        """End and export it. Of an error it gets only the type, because a message may quote the data of the run."""
+        """End the span at the instant `at`, and export it.
+
+        For a failure, only the error's type is recorded, because the message may quote the run's data.
+        """
         with _errors.guard("cannot export a span"):
             self.span.set_attributes(attributes or {})
             if error_type is not None:
@@ -56,7 +73,7 @@ class Span:
 
 
 class Tracer:
-    """Makes spans with one provider. Instants are microseconds, and contexts are text."""
+    """Creates spans with one provider. The methods that start a span return None if the provider fails."""
 
     def __init__(self, provider: trace.TracerProvider) -> None:
         self.provider = provider
@@ -69,7 +86,7 @@ class Tracer:
 
     @property
     def current_attributes(self) -> Attributes:
-        """The attributes that `enter` was given here."""
+        """The attributes that were passed to `enter` for the code that is executing."""
         code = _code.get()
         return {} if code is None else code.attributes
 
@@ -78,7 +95,11 @@ class Tracer:
         return _text_of(trace.get_current_span())
 
     def start_run(self, name: str, cause: str | None, at: int, attributes: Attributes) -> Span | None:
-        """Start the span that is the parent of all others of a run."""
+        """Start the span that is the parent of all other spans of a run.
+
+        `cause` is ``under:CONTEXT`` to join that trace, ``after:CONTEXT`` to begin a new trace with a link to it, or
+        None.
+        """
         cause = cause or ""
         parent = _span_of(cause.removeprefix(UNDER) if cause.startswith(UNDER) else None)
         earlier = _span_of(cause.removeprefix(AFTER) if cause.startswith(AFTER) else None).get_span_context()
@@ -90,10 +111,14 @@ class Tracer:
         span = _span_of(parent)
         return self._start(name, span, at, attributes) if span.get_span_context().trace_flags.sampled else None
 
-    def _start(self, name: str, parent: trace.Span, at: int, attributes: Attributes, **more: Any) -> Span | None:
+    def _start(
+        self, name: str, parent: trace.Span, at: int, attributes: Attributes, **span_options: Any
+    ) -> Span | None:
         context = trace.set_span_in_context(parent, contexts.Context())
         try:
-            span = self._tracer.start_span(name, context, attributes=attributes, start_time=at * _NS_PER_US, **more)
+            span = self._tracer.start_span(
+                name, context, attributes=attributes, start_time=at * _NS_PER_US, **span_options
+            )
         except Exception as error:  # noqa: BLE001 - samplers and processors are the user's code
             _errors.report("cannot start a span", error)
             return None
@@ -102,12 +127,19 @@ class Tracer:
     def enter(
         self, parent: Span | str | None, attributes: Attributes, is_repeating: Callable[[], bool] | None = None
     ) -> None:
-        """Put the spans that code starts from now on under a parent. Call it in that code's own context variables."""
+        """Make `parent` the current span, so that the spans that workflow or step code starts become its children.
+
+        This sets context variables and never resets them, so call it in that code's own `contextvars.Context`. See
+        `_Code` for the other arguments.
+        """
         contexts.attach(trace.set_span_in_context(parent.span if isinstance(parent, Span) else _span_of(parent)))
         _code.set(_Code(attributes, is_repeating))
 
     def flush(self) -> Future[None]:
-        """Export what the provider has buffered. A thread does it, since exporters ignore the timeout that they get."""
+        """Export the provider's buffered spans, and return a future that is done afterward.
+
+        This uses a daemon thread, because exporters ignore the timeout that they are given.
+        """
         done: Future[None] = Future()
 
         def export() -> None:
@@ -124,10 +156,11 @@ class Tracer:
 
 
 class _UserSpans:
-    """A span processor for the spans that the code of a run starts. It adds the run's id, and drops those of a replay.
+    """A span processor that adds the run's attributes to spans started by user code, and drops them during a replay.
 
-    The SDK has no way to drop a span after its sampler has decided. So such a span gets an `end` that does nothing, and
-    passes on the context of its parent, under which its children then appear.
+    The SDK has no way to drop a span once its sampler has decided. So a replayed span gets an `end` that does nothing,
+    which keeps it from being exported. It also reports its parent's context as its own, so that its children appear
+    under that parent.
     """
 
     def on_start(self, span: Any, parent_context: contexts.Context | None = None) -> None:
@@ -138,7 +171,7 @@ class _UserSpans:
             parent = span.parent or trace.INVALID_SPAN_CONTEXT
             span.end, span.get_span_context = self._ignore, lambda: parent
         else:
-            span.set_attributes({name: one for name, one in code.attributes.items() if name not in span.attributes})
+            span.set_attributes({name: value for name, value in code.attributes.items() if name not in span.attributes})
 
     def force_flush(self, timeout_millis: int = 0) -> bool:
         return True
@@ -146,6 +179,7 @@ class _UserSpans:
     def _ignore(self, *args: Any, **kwargs: Any) -> None:
         pass
 
+    # The SDK calls these on every processor. The SDK may not be installed, so its base class cannot supply them.
     _on_ending = on_end = shutdown = _ignore
 
 
@@ -167,10 +201,12 @@ def global_tracer() -> Tracer | None:
 
 
 def _text_of(span: trace.Span) -> str | None:
+    """Return a span's context as text; None if the span is invalid."""
     headers: dict[str, str] = {}
     _W3C.inject(headers, trace.set_span_in_context(span, contexts.Context()))
     return from_headers(headers.get("traceparent", ""), headers.get("tracestate", ""))
 
 
 def _span_of(context: str | None) -> trace.Span:
+    """Return a non-recording span for a context, to use as a parent. For None, return the invalid span: no parent."""
     return trace.get_current_span(_W3C.extract(to_headers(context), contexts.Context()))

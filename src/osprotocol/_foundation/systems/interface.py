@@ -33,7 +33,7 @@ class Access(NamedTuple):
 
 
 class Supervised(NamedTuple):
-    """A child process, and the function that gives it a SIGTERM. Call that in the thread that started it."""
+    """A child process, and a function that sends it SIGTERM. Call that in the thread that started the child."""
 
     process: Popen[bytes]
     ask_to_stop: Callable[[], None]
@@ -77,7 +77,7 @@ class System(Protocol):
         """Give a private copy the access rights of its original, as far as that is possible."""
 
     def protect_like(self, database: Path, companions: Sequence[Path]) -> None:
-        """Keep the files that SQLite has created beside a private database private too."""
+        """If a database is private, make its `companions` private too: the files that SQLite creates beside it."""
 
     # ------------------------------------------------------------------ files
 
@@ -131,7 +131,7 @@ class System(Protocol):
         """Return an argument as people type it into the system's shell."""
 
     def read_input(self, descriptor: int) -> Awaitable[bytes]:
-        """Read what the user types next, as UTF-8; nothing at the end of the input. This can be cancelled."""
+        """Read what the user types next, as UTF-8; empty at the end of input. The wait can be cancelled."""
 
     def discard_input(self) -> None:
         """Discard what the user has typed so far."""
