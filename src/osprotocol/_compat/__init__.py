@@ -64,6 +64,7 @@ def _deprecated(old: str, today: str) -> None:
 
 
 def _find(path: str) -> Any:
+    """Import and return an object by its dotted path below ``osprotocol``. Update the paths when things move."""
     module, _, name = path.rpartition(".")
     return getattr(import_module(f"osprotocol.{module}"), name)
 
@@ -294,7 +295,7 @@ def _warn_of_old_start(workflow: Any, old_arguments: dict[str, Any], args: tuple
 
 
 def _accepts_none(parameters: Any) -> bool:
-    """By the schema, which is all that is known of a workflow that only a server has."""
+    """Return whether the only parameter accepts None, by its schema, which is all that a remote workflow has."""
     return not _find("_lifecycle.schema.problems_in")({parameters._names[0]: None}, parameters.schema)
 
 
@@ -555,7 +556,7 @@ def forward_old_names(module: str) -> None:
 
 
 def forward_moved_names(module: str) -> None:
-    """Let a module of `server` or `cli` resolve the names that `moved.NAMES` has for it, on first use."""
+    """Give a module a ``__getattr__`` that resolves its entries in `moved.NAMES`, with a warning."""
     namespace = vars(sys.modules[module])
 
     def resolve(name: str) -> Any:

@@ -81,6 +81,7 @@ class CallParameters(Parameters):
         return self._codec.dump(values, report or self._warn)[0]
 
     def _values(self, arguments: Arguments) -> dict[str, Any]:
+        """Bind a call's ``(args, kwargs)`` to the signature, and return the fields to store, without defaults."""
         if self._are_plain and not arguments[1] and len(arguments[0]) == len(self._names):
             return dict(zip(self._names, arguments[0], strict=True))
         try:
@@ -119,7 +120,7 @@ class CallParameters(Parameters):
         return args, kwargs
 
     def _defaults_before_positional(self, values: dict[str, Any]) -> dict[str, Any]:
-        """Return the defaults that must be passed so that later values without a keyword keep their positions."""
+        """Return the defaults that must be passed so that later arguments without a keyword keep their places."""
         positional_kinds = (Parameter.POSITIONAL_ONLY, Parameter.VAR_POSITIONAL)
         parameters = list(self._signature.parameters.values())
         last_index = max(

@@ -59,7 +59,7 @@ def options_in_force(*sources: object, queue: str = DEFAULT_QUEUE) -> list[str]:
 
 
 def warning_of_direct_call(wrapper: str, called: str, lost: list[str]) -> str:
-    """Return the warning for an undecorated step that calls a function without these of its options."""
+    """Return the warning that `wrapper` calls `called` directly, so that the `lost` options do not apply."""
     # A decorator that uses `functools.wraps` has the name of the function that it wraps.
     if wrapper == called:
         return (

@@ -168,11 +168,11 @@ def task_settings(keywords: dict[str, Any]) -> tuple[dict[str, Any], dict[str, A
 
 
 def declared_rule(workflow: str, rule: Any, zone: Any, parameters: Sequence[Parameter]) -> tuple[str, str] | None:
-    """Validate the options `schedule` and `zone`, and return them as they are stored; None without a schedule.
+    """Validate ``schedule=`` and ``zone=``, and return ``(rule, zone)`` as stored; None without a schedule.
 
     Raises:
-        InvalidOptionError: one is invalid.
-        WorkflowDefinitionError: the workflow needs arguments.
+        InvalidOptionError: the rule or the zone is invalid.
+        WorkflowDefinitionError: the workflow has required parameters, which a schedule cannot fill.
     """
     if rule is None:
         if zone is not None:
@@ -241,7 +241,7 @@ def run_options(
 
 
 def added_options(owner: str, earlier: RunOptions, added: RunOptions | dict[str, Any]) -> RunOptions:
-    """Return the `earlier` options, changed only where an object or a dict sets one."""
+    """Return `earlier` with the options that `added` sets. In a `RunOptions`, a default counts as not set."""
     if isinstance(added, dict):
         return _changed(owner, earlier, _keywords_in(owner, added))
     names = [name for name in RunOptions._parameters() if getattr(added, name) != getattr(no_options(), name)]

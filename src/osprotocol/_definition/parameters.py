@@ -335,7 +335,7 @@ class Parameters:
         )
 
     def _load_bare(self, data: str) -> dict[str, Any]:
-        """Load an input of version 0.1, which stored the value of its one parameter alone, or null without one."""
+        """Old releases only: load an input of 0.1, which is the only argument's bare value, or null for none."""
         if not self._names:
             return {}
         try:
@@ -420,11 +420,12 @@ def bare_fields(schema: Mapping[str, Any] | None) -> dict[str, Any]:
 
 
 def other_bare_fields(schema: Mapping[str, Any] | None) -> Mapping[str, Any] | None:
-    """Return the JSON Schema of undeclared fields, if the only parameter's type keeps them, as a dict does."""
+    """Return the schema of undeclared fields if the only parameter's type keeps them, as a dict does; else None."""
     return next(iter(child_branches(_bare_variants(schema), None, schema or {})), None)
 
 
 def _bare_variants(schema: Mapping[str, Any] | None) -> list[Mapping[str, Any]]:
+    """Return the schema of each union member of the only parameter's type; empty unless there is just one."""
     parameter_schemas = list((schema or {}).get("properties", {}).values())
     return expand_branches(parameter_schemas, schema or {}) if len(parameter_schemas) == 1 else []
 

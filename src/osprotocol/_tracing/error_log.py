@@ -101,7 +101,7 @@ def is_interrupt(error: BaseException) -> bool:
 
 
 def is_outage(error: BaseException) -> bool:
-    """Whether the database failed, so that the item at hand is not to blame and must not be left out."""
+    """Return whether the database has failed, so that the current item is not at fault and must not be skipped."""
     return isinstance(error, EngineError) and not isinstance(error, CorruptDatabaseError)
 
 

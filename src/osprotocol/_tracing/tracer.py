@@ -107,7 +107,7 @@ class Tracer:
         return self._start(name, parent, at, attributes, kind=trace.SpanKind.PRODUCER, links=links)
 
     def start(self, name: str, parent: str, at: int, attributes: Attributes) -> Span | None:
-        """Start a span, unless its parent was not sampled, whatever the sampler of this process would say."""
+        """Start a child span. Return None if the parent was not sampled, regardless of the local sampler."""
         span = _span_of(parent)
         return self._start(name, span, at, attributes) if span.get_span_context().trace_flags.sampled else None
 
