@@ -1,4 +1,9 @@
-"""Everything that a file or a PostgreSQL schema holds, copied into the other: both have the same tables and columns."""
+"""Copies a whole database between a SQLite file and a PostgreSQL schema.
+
+`move` copies a file into a schema, for ``osp move``. `save` copies a schema into a file, for backups and ``osp check``.
+Both stores have the same tables and columns, so rows are copied as they are, and the SQLite file provides the list of
+tables. In this module, `sqlite` and `postgres` are the two connections.
+"""
 
 from __future__ import annotations
 
@@ -26,14 +31,18 @@ from osprotocol._values.json import encode
 from osprotocol.errors import EngineError
 
 Tables = Sequence[tuple[str, list[str]]]
-"""With their columns."""
+"""The name and the column names of each table."""
 _LEFT_OUT = ("ended_runs", "labels", "inboxes", "parts", "replica")
-"""Triggers fill the first three, no step of a copy runs, and the last marks a member's copy of a Restate ledger."""
+"""The tables that are not copied.
+
+Triggers fill ``ended_runs``, ``labels`` and ``inboxes``. ``parts`` has the output of running steps, and no step runs in
+a copy. ``replica`` marks a file as a member's copy of a Restate ledger.
+"""
 _NUMBERED = (("logs", "id"), ("workers", "key"), ("users", "key"), ("messages", "key"))
-"""Where PostgreSQL gives the next number itself."""
+"""The table and column of each key that PostgreSQL takes from a sequence of that column."""
 _ROWS_AT_ONCE = 1_000
 _PARTS_AT_ONCE = 16
-"""Of large values, a quarter of a megabyte each."""
+"""The batch size for the table ``large_values``, whose rows are chunks of a quarter of a megabyte."""
 _COLUMNS = """
 SELECT relname::text, array_agg(attname::text) FROM pg_class c JOIN pg_attribute ON attrelid = c.oid
 WHERE relnamespace = to_regnamespace($1) GROUP BY relname
@@ -42,47 +51,49 @@ _LAST = "SELECT id, checksum FROM journal ORDER BY id DESC LIMIT 1"
 
 
 def move(path: Path, address: Address) -> int:
-    """Take everything of a file along into an empty schema; gives how many runs that are. The file is not used again.
+    """Copy a SQLite file into an empty schema, mark the file as moved, and return the number of runs.
 
-    All of it arrives in one transaction, and only then the file says where it went. Whoever was interrupted does it
-    again.
+    All rows arrive in one transaction. Only then is the file marked, after which it can no longer be used. An
+    interrupted move can be repeated: if the rows have already arrived, only the file is marked.
 
     Raises:
-        StoreError: somebody uses the file.
-        EngineError: the schema is not empty, or one of both databases failed.
+        StoreError: the file is in use.
+        EngineError: the schema is not empty, or one of the databases failed.
     """
     with contextlib.ExitStack() as stack:
         stack.enter_context(file_errors(path))
-        file = open_exclusive(path)
-        stack.callback(close_quietly, file)
+        sqlite = open_exclusive(path)
+        stack.callback(close_quietly, sqlite)
         stack.enter_context(server_errors(address.display_url))
-        server = stack.enter_context(contextlib.closing(Connection(address, Queries(address.schema))))
-        prepare_schema(server, address)
-        # Whoever works on after an interrupted move, on either side, changes what would be compared here.
-        mark = encode([str(path), *(file.execute(_LAST).fetchone() or (0, 0))])
-        server.begin_long()
-        if server.rows("find_setting", ("moved-from",)) != [(mark,)]:
-            _check_empty(server, address)
-            for table, columns in _copied(tables_of(file)):
-                server.copy_rows(address.schema, table, columns, file.execute(_all_of(table, columns)))
-            _count_on(server, address)
-            server.execute_write("put_setting", ("moved-from", mark))
-            server.end("COMMIT")
-        file.execute("BEGIN IMMEDIATE")
-        file.execute(QUERIES["put_setting"], ("moved-to", address.display_url))
-        file.execute(f"PRAGMA user_version = {MOVED_VERSION}; COMMIT")
-        return int(file.execute("SELECT count(*) FROM runs").get)
+        postgres = stack.enter_context(contextlib.closing(Connection(address, Queries(address.schema))))
+        prepare_schema(postgres, address)
+        # The marker identifies this file and its last event, and is committed with the rows. If the file is used after
+        # an interrupted move, the marker no longer matches, and `_check_empty` rejects the stale copy.
+        source_marker = encode([str(path), *(sqlite.execute(_LAST).fetchone() or (0, 0))])
+        postgres.begin_long()
+        if postgres.rows("find_setting", ("moved-from",)) != [(source_marker,)]:
+            _check_empty(postgres, address)
+            for table, columns in _copied(tables_of(sqlite)):
+                postgres.copy_rows(address.schema, table, columns, sqlite.execute(_all_of(table, columns)))
+            _count_on(postgres, address)
+            postgres.execute_write("put_setting", ("moved-from", source_marker))
+            postgres.end("COMMIT")
+        sqlite.execute("BEGIN IMMEDIATE")
+        sqlite.execute(QUERIES["put_setting"], ("moved-to", address.display_url))
+        sqlite.execute(f"PRAGMA user_version = {MOVED_VERSION}; COMMIT")
+        return int(sqlite.execute("SELECT count(*) FROM runs").get)
 
 
-def _check_empty(server: Connection, address: Address) -> None:
+def _check_empty(postgres: Connection, address: Address) -> None:
     for table in ("runs", "users", "schedules"):
-        [(count,)] = server.rows(f"SELECT count(*) FROM {table}")  # noqa: S608 - fixed names
+        [(count,)] = postgres.rows(f"SELECT count(*) FROM {table}")  # noqa: S608 - fixed names
         if count:
             problem = f"schema {address.schema} already has {count} {table}; use an empty schema with ?schema=NAME"
             raise EngineError(address.display_url, problem)
 
 
 def _copied(tables: Tables) -> Tables:
+    """Return the tables to copy: all except `_LEFT_OUT` and SQLite's internal tables."""
     return [(table, columns) for table, columns in tables if table not in _LEFT_OUT and not table.startswith("sqlite_")]
 
 
@@ -90,47 +101,61 @@ def _all_of(table: str, columns: Sequence[str]) -> str:
     return f"SELECT {', '.join(columns)} FROM {table} ORDER BY {columns[0]}"  # noqa: S608 - names of our schema
 
 
-def _count_on(server: Connection, address: Address) -> None:
-    """What comes next gets higher numbers than what was copied."""
-    server.execute(f'SELECT setval(\'"{address.schema}".journal_ids\', max(id)) FROM "{address.schema}".journal')  # noqa: S608
+def _count_on(postgres: Connection, address: Address) -> None:
+    """Advance PostgreSQL's sequences past the copied keys, so that new rows get higher ones."""
+    postgres.execute(f'SELECT setval(\'"{address.schema}".journal_ids\', max(id)) FROM "{address.schema}".journal')  # noqa: S608
     for table, column in _NUMBERED:
-        place = f'"{address.schema}".{table}'
-        server.execute(f"SELECT setval(pg_get_serial_sequence('{place}', '{column}'), max({column})) FROM {place}")  # noqa: S608
+        qualified_table = f'"{address.schema}".{table}'
+        postgres.execute(
+            f"SELECT setval(pg_get_serial_sequence('{qualified_table}', '{column}'), max({column})) FROM {qualified_table}"
+        )  # noqa: S608
 
 
 def save(address: Address, target: Path, now: int) -> None:
-    """Copy everything of a schema into a new file, as of one commit, while others work on it: a backup.
+    """Copy a consistent snapshot of a schema into a new SQLite file, while the schema stays in use.
+
+    The file is marked as a backup made at `now`, and gets its name only when it is complete.
 
     Raises:
-        ReadOnlyError: the file exists already or cannot be written.
+        ReadOnlyError: the file already exists or cannot be written.
     """
-    partial = create_partial_file(target)
-    with file_errors(target), contextlib.closing(open_connection(partial, "off")) as file:
-        prepare_file(file, partial)
-        with file:
-            for table, columns, rows in _everything(address, tables_of(file)):
-                places = ", ".join("?" * len(columns))
-                file.executemany(f"INSERT INTO {table} ({', '.join(columns)}) VALUES ({places})", rows)  # noqa: S608
+    partial_path = create_partial_file(target)
+    # "off" means that commits are not synced to disk. The file is synced once, below.
+    with file_errors(target), contextlib.closing(open_connection(partial_path, "off")) as sqlite:
+        prepare_file(sqlite, partial_path)
+        with sqlite:
+            for table, columns, rows in _everything(address, tables_of(sqlite)):
+                placeholders = ", ".join("?" * len(columns))
+                sqlite.executemany(f"INSERT INTO {table} ({', '.join(columns)}) VALUES ({placeholders})", rows)  # noqa: S608
             mark_as_backup(
-                lambda name, *values: file.execute(QUERIES[name], values).fetchall(), address.display_url, now
+                lambda name, *values: sqlite.execute(QUERIES[name], values).fetchall(), address.display_url, now
             )
-        file.execute("PRAGMA journal_mode = DELETE")
-    with partial.open("rb") as written:
+        # Leave WAL mode, so that the backup is a single file.
+        sqlite.execute("PRAGMA journal_mode = DELETE")
+    with partial_path.open("rb") as written:
         os.fsync(written.fileno())
-    partial.rename(target)
+    partial_path.rename(target)
     system.sync_folder(target.parent)
 
 
 def _everything(address: Address, tables: Tables) -> Iterator[tuple[str, list[str], Iterator[tuple[Any, ...]]]]:
-    with server_errors(address.display_url), contextlib.closing(Connection(address, Queries(address.schema))) as server:
-        server.begin_long(is_snapshot=True)
-        if read_schema_version(server, address) < SCHEMA_VERSION:  # `osp check` reads a schema without upgrading it
-            known = dict(server.execute(_COLUMNS, (f'"{address.schema}"',)).rows)
+    """Yield the name, columns and rows of each table from one snapshot. Consume the rows before the next table."""
+    with (
+        server_errors(address.display_url),
+        contextlib.closing(Connection(address, Queries(address.schema))) as postgres,
+    ):
+        postgres.begin_long(is_snapshot=True)
+        # `osp check` reads an old schema without upgrading it. Copy only the tables and columns that it has.
+        if read_schema_version(postgres, address) < SCHEMA_VERSION:
+            columns_by_table = dict(postgres.execute(_COLUMNS, (f'"{address.schema}"',)).rows)
             tables = [
-                (name, [one for one in columns if one in known[name]]) for name, columns in tables if name in known
+                (name, [column for column in columns if column in columns_by_table[name]])
+                for name, columns in tables
+                if name in columns_by_table
             ]
         for table, columns in _copied(tables):
-            at_once = _PARTS_AT_ONCE if table == "large_values" else _ROWS_AT_ONCE
+            batch_size = _PARTS_AT_ONCE if table == "large_values" else _ROWS_AT_ONCE
+            # Only the low bits of "deaths" are the count. PostgreSQL uses the others to hide a run from old workers.
             selected = [DEATHS if column == "deaths" else column for column in columns]
-            with server.stream(_all_of(table, selected), at_once) as rows:
+            with postgres.stream(_all_of(table, selected), batch_size) as rows:
                 yield table, columns, rows

@@ -1,4 +1,9 @@
-"""`File` and `Link`: documents that people open before they approve."""
+"""`File` and `Link`: documents that people open before they approve.
+
+Both are immutable values that may appear anywhere in a payload. In JSON, each is an object with a marker key, ``$file``
+or ``$link``. A file's content is normally inline, in base64. The engine stores it apart from the JSON instead; see
+`contents_in` and `_values/attachments.py`.
+"""
 
 from __future__ import annotations
 
@@ -27,15 +32,20 @@ _SIGNATURES: Final = {
     b"GIF89a": "image/gif",
     b"%PDF-": "application/pdf",
 }
+"""The media type of a file by its first bytes. WebP has no fixed prefix, so `type_of` tests it separately."""
 UNKNOWN_TYPE: Final = "application/octet-stream"
 _NAME_CHARACTERS: Final = 255
 
 _kept_apart: ContextVar[dict[str, bytes] | None] = ContextVar("files", default=None)
+"""Inside `contents_in`: the contents of files, by SHA-256. Otherwise None."""
 
 
 @contextmanager
 def contents_in(contents: dict[str, bytes]) -> Iterator[None]:
-    """In this block the JSON of a `File` has no ``data``: it is written to and read from `contents`, by digest."""
+    """Keep the contents of files out of their JSON in this block.
+
+    Serializing a `File` adds its content to `contents`, by SHA-256, and omits ``data``. Parsing looks it up there.
+    """
     token = _kept_apart.set(contents)
     try:
         yield
@@ -44,21 +54,24 @@ def contents_in(contents: dict[str, bytes]) -> Iterator[None]:
 
 
 def type_of(data: bytes) -> str:
-    """The media type that the first bytes of a file show."""
+    """Return the media type that the first bytes of a file indicate; `UNKNOWN_TYPE` if they match no known format."""
     if data[:4] == b"RIFF" and data[8:12] == b"WEBP":
         return "image/webp"
-    return next((name for start, name in _SIGNATURES.items() if data.startswith(start)), UNKNOWN_TYPE)
+    return next(
+        (media_type for signature, media_type in _SIGNATURES.items() if data.startswith(signature)), UNKNOWN_TYPE
+    )
 
 
 class Document:
-    """An immutable value that pydantic reads and writes as one JSON object."""
+    """The base of `File` and `Link`: an immutable value that pydantic reads and writes as one JSON object."""
 
     __slots__ = ()
     _FIELDS: Mapping[str, Any]
+    """The JSON Schema of each field of that object."""
     _REQUIRED: tuple[str, ...]
 
     def to_json(self) -> dict[str, Any]:
-        """The JSON object that stands for it."""
+        """Return the JSON representation of the document."""
         raise NotImplementedError
 
     @classmethod
@@ -66,6 +79,7 @@ class Document:
         raise NotImplementedError
 
     def _key(self) -> tuple[Any, ...]:
+        """Return the values by which documents are compared and hashed."""
         raise NotImplementedError
 
     def __eq__(self, other: object) -> bool:
@@ -76,10 +90,10 @@ class Document:
 
     @classmethod
     def validate(cls, value: Any) -> Any:
-        """An instance as it is, or one made from its JSON object.
+        """Return an instance unchanged, or build one from its JSON representation.
 
         Raises:
-            ValueError: it is neither.
+            ValueError: the value is neither. Pydantic turns this error into a validation error.
         """
         if isinstance(value, cls):
             return value
@@ -102,7 +116,8 @@ class Document:
 
 
 def _write(value: Any) -> Any:
-    return value.to_json() if isinstance(value, Document) else value  # a union tries this for its other members too
+    """Serialize a document for pydantic. Other values pass through, because a union also tries this on its members."""
+    return value.to_json() if isinstance(value, Document) else value
 
 
 class File(Document):
@@ -184,10 +199,11 @@ class File(Document):
                 data = b64decode(fields["data"], validate=True)
             except (KeyError, TypeError, ValueError, binascii.Error):
                 raise InvalidOptionError("File.data", "must be the content, in base64") from None
-        made = cls(data, fields[FILE], fields.get("type"))
-        if (fields.get("sha256", made.sha256), fields.get("size", len(data))) != (made.sha256, len(data)):
+        file = cls(data, fields[FILE], fields.get("type"))
+        # The digest and the size are optional, but must match the content if they are present.
+        if (fields.get("sha256", file.sha256), fields.get("size", len(data))) != (file.sha256, len(data)):
             raise InvalidOptionError("File.data", "does not have the given sha256 and size")
-        return made
+        return file
 
 
 class Link(Document):
@@ -242,10 +258,10 @@ class Link(Document):
 
 
 def parse_url(text: str) -> Url:
-    """An address as a browser reads it, with its host in ASCII.
+    """Parse a URL as a browser does, with its host in ASCII.
 
     Raises:
-        InvalidOptionError: it is no address of a web page, or could pass for another one.
+        InvalidOptionError: the URL is not that of a web page, or could be mistaken for another URL.
     """
     try:
         url = Url(text)
@@ -258,12 +274,13 @@ def parse_url(text: str) -> Url:
     return url
 
 
-def _check_text(text: Any, option: str, most: int) -> str:
+def _check_text(text: Any, option: str, max_characters: int) -> str:
+    """Return `text` if it is a non-blank string within the limit and valid in UTF-8; otherwise raise."""
     if (
         not isinstance(text, str)
         or not text.strip()
-        or len(text) > most
+        or len(text) > max_characters
         or text != text.encode(errors="replace").decode()
     ):
-        raise InvalidOptionError(option, f"must be text of 1 to {most:,} characters")
+        raise InvalidOptionError(option, f"must be text of 1 to {max_characters:,} characters")
     return str(text)

@@ -1,4 +1,12 @@
-"""The port: what a client needs of an engine. It takes commands, so a new verb is no new method."""
+"""`Engine`: the interface between a client and whatever stores and executes its runs.
+
+`Client` and `Execution` call only this interface. `_engine/engine.py` implements it on a database, `_http/engine.py` on
+a remote server, and `server/auth/scoped_engine.py` wraps an engine to apply a user's permissions. Most changes to a run
+are commands for `Engine.execute`, so a new command needs no new method.
+
+The module also has the types that cross the interface, and the context variables that say who is acting. The *starters*
+of a run are the people who started it; `four_eyes` bars them from approving its requests.
+"""
 
 from __future__ import annotations
 
@@ -40,15 +48,16 @@ ScheduleAction = Literal["pause", "resume", "delete"]
 
 @dataclass(frozen=True, slots=True)
 class Acting:
-    """For whom a server acts: kept, in the same commit, with what it changes.
+    """The person on whose behalf a server acts. It is recorded in the same commit as the change.
 
     Attributes:
-        person: name of the signed-in person.
-        via: by what the person was known: ``session``, ``token ID``, ``link ID``.
-        reply_key: scope and key of an ``Idempotency-Key``; a second change under it is refused.
-        reply_digest: of the request that the key came with.
-        answers: whether the person may answer requests at all.
-        strict: whether they may not approve runs that they started, as long as somebody else could.
+        person: the name of the signed-in person.
+        via: how the person was authenticated: ``session``, ``token ID`` or ``link ID``.
+        reply_key: the scope and key of the ``Idempotency-Key``, if any. A second change with it is rejected.
+        reply_digest: the digest of the HTTP request that carried the key.
+        answers: whether the person has the permission to answer requests.
+        strict: whether the person is barred from approving runs that they started, unless no other person could
+            approve.
     """
 
     person: str
@@ -60,36 +69,41 @@ class Acting:
 
 
 def operating_system_user() -> str:
-    """The name under which people act in a process of one's own when nothing else is said.
+    """Return the name of the process's user, who is the default actor of an embedded engine.
 
-    It is that of the process's user id: variables like ``LOGNAME`` say whatever somebody set them to.
+    The name comes from the user id, because anyone can set variables such as ``LOGNAME``.
     """
     return system.user_name()
 
 
 def name_of_user(uid: int) -> str:
-    """The name of a user of this machine; the number where it has none."""
+    """Return the name of a user of this machine, or the user id as text if it has no name."""
     return posix.name_of_user(uid)
 
 
 acting: ContextVar[Acting | None] = ContextVar("osprotocol_acting", default=None)
-"""Set by a server around what it does for somebody; None in a process of one's own."""
+"""Set by a server while it handles a person's request; None elsewhere."""
 callback_starters: ContextVar[tuple[str, ...]] = ContextVar("osprotocol_callback_starters", default=())
-"""The starters of the run whose callback executes here."""
+"""While a callback executes: the starters of its run."""
 
 
 def inherited_starters() -> tuple[str, ...]:
-    """The starters of the run whose code, step or callback executes here. A run that starts here has them too."""
-    here = running.get()
-    if here is None:
+    """Return the starters of the run whose workflow code, step or callback is calling; empty outside a run.
+
+    A run that such code starts inherits them.
+    """
+    # `running` holds an `OwnCode` in workflow code, and a step's context in a step. In a callback it is None.
+    running_code = running.get()
+    if running_code is None:
         return callback_starters.get()
-    return (here.context if isinstance(here, OwnCode) else here)._starters
+    return (running_code.context if isinstance(running_code, OwnCode) else running_code)._starters
 
 
 def for_nobody() -> Variables:
-    """A copy of the context here in which nobody acts, and no run's code executes.
+    """Return a copy of the current context variables, without the actor, the current run and the trace context.
 
-    Runs go on by themselves, whoever's request woke them, and callbacks are no part of the code that they follow.
+    Background work runs in this copy. A run must not act as the person whose request happened to wake it, and a
+    callback is not part of the workflow code that triggered it.
     """
     variables = copy_context()
     variables.run(acting.set, None)
@@ -101,23 +115,23 @@ def for_nobody() -> Variables:
 
 @dataclass(frozen=True, slots=True)
 class Filter:
-    """Which runs are meant. None and empty mean any.
+    """Selects runs. A run must match every field; None or empty matches all runs, except in `workflows`.
 
     Attributes:
-        status: one or several statuses.
+        status: the run has one of these statuses.
         workflow: the workflow's name.
-        labels: every one of these has to match.
-        text: is part of the id, title, workflow, progress message, error or a label.
+        labels: the run has all of these labels.
+        text: a part of the id, title, workflow name, progress message, error or a label.
         started_after, started_before: bounds on when the run was accepted.
-        parent_id: children of that run.
-        continued: True for those that have a successor, False for those that have none.
-        children: True for runs that another run started, False for the others.
+        parent_id: the run is a child of this run.
+        continued: True for runs that have a successor, such as a retry; False for runs that have none.
+        children: True for child runs, False for the others.
         ended_after, ended_before: bounds on when the run ended.
-        failure: id of a reason; runs that failed for it.
-        oldest_first: the order of a list. Only an engine that has the database itself supports it.
-        workflows: the runs of these only; None means all, and empty means none. Supported likewise.
-        retrying: only those whose snapshot has `retrying`.
-        arguments: words in the arguments.
+        failure: the run failed for this reason, given by its id in `Engine.failures`.
+        oldest_first: list the oldest runs first. Not supported over HTTP.
+        workflows: only runs of these workflows; None means all, and empty means none. Not supported over HTTP.
+        retrying: only runs whose snapshot has `retrying`.
+        arguments: words to search for in the run's arguments.
     """
 
     status: tuple[RunStatus, ...] = ()
@@ -144,10 +158,10 @@ class Filter:
 
 
 def page_size(limit: int, option: str = "limit") -> int:
-    """The limit of a page, or how many columns there are, checked.
+    """Validate and return the size of a page, or a number of columns. `option` names it in the error.
 
     Raises:
-        InvalidOptionError: not from 1 to PAGE_SIZE.
+        InvalidOptionError: the number is not from 1 to PAGE_SIZE.
     """
     if not 1 <= limit <= limits.PAGE_SIZE:
         raise InvalidOptionError(option, f"must be from 1 to PAGE_SIZE = {limits.PAGE_SIZE}, not {limit}")
@@ -155,7 +169,7 @@ def page_size(limit: int, option: str = "limit") -> int:
 
 
 async def every(read: Callable[[str | None], Awaitable[Page[T]]]) -> AsyncIterator[T]:
-    """The items of a whole list, page after page; `read` gives the page of a cursor."""
+    """Yield the items of all pages. `read` returns the page at a cursor, and the first page for None."""
     cursor: str | None = None
     while True:
         page = await read(cursor)
@@ -167,13 +181,14 @@ async def every(read: Callable[[str | None], Awaitable[Page[T]]]) -> AsyncIterat
 
 
 def to_retry(chosen: Filter, again: bool = False) -> Filter:
-    """The runs that a retry of many means: failed ones, unless the filter names a status, that no other run continues.
+    """Return a filter with the defaults of a bulk retry. Fields that the caller has set are kept.
 
-    Child runs are continued by the retry of their parent, so they are meant only if the filter asks for them.
+    By default, a bulk retry selects the failed runs that have no successor. It leaves out child runs, because the retry
+    of their parent continues them.
 
     Args:
-        chosen: the filter.
-        again: also those that another run continues.
+        chosen: the caller's filter.
+        again: also select runs that already have a successor.
     """
     return replace(
         chosen,
@@ -184,20 +199,20 @@ def to_retry(chosen: Filter, again: bool = False) -> Filter:
 
 
 def runs_of(engine: Engine, chosen: Filter, cursor: str | None = None) -> AsyncIterator[RunSnapshot]:
-    """All runs that a filter finds, newest first, or those after a cursor."""
-    return every(lambda later: engine.list_runs(chosen, limits.PAGE_SIZE, later or cursor))
+    """Iterate over all runs that match a filter, newest first by default, optionally starting at a cursor."""
+    return every(lambda next_cursor: engine.list_runs(chosen, limits.PAGE_SIZE, next_cursor or cursor))
 
 
 @dataclass(frozen=True, slots=True)
 class RequestFilter:
-    """Which requests are meant.
+    """Selects requests. None matches all requests.
 
     Attributes:
-        open: True for those that wait, False for those that are decided, None for both.
-        person: those that this person may answer.
-        strict: without approvals of runs that the person started, as long as somebody else could answer them.
-        kind: approval, input or attention.
-        run_id: of that run.
+        open: True for open requests, False for closed ones.
+        person: only requests that this person may answer.
+        strict: leave out approvals of runs that `person` started, unless no other person could answer them.
+        kind: ``approval``, ``input`` or ``attention``.
+        run_id: only requests of this run.
         workflows: as in `Filter`.
     """
 
@@ -210,22 +225,22 @@ class RequestFilter:
 
 
 async def is_for(engine: Engine, request: Request, person: str) -> bool:
-    """Whether a request is for somebody to answer now."""
-    chosen = RequestFilter(person=person, kind=request.kind, run_id=request.run_id)
-    found = every(lambda cursor: engine.requests(chosen, limits.PAGE_SIZE, cursor))
-    return any([one.id == request.id async for one in found])
+    """Return whether a request is open and a person may answer it."""
+    request_filter = RequestFilter(person=person, kind=request.kind, run_id=request.run_id)
+    answerable = every(lambda cursor: engine.requests(request_filter, limits.PAGE_SIZE, cursor))
+    return any([candidate.id == request.id async for candidate in answerable])
 
 
 class Message(NamedTuple):
-    """A message from outside on its way to runs.
+    """A message or call that is sent to runs from outside.
 
     Attributes:
-        name: what it is about, as `ctx.wait_for_message` names it.
-        value: JSON.
-        key: which of those, for example the number of an order; not looked at where it is sent to one run.
-        id: the sender's own name for it: the same one again is the same message.
-        by: who sends it; by default who acts on the engine.
-        is_shared: any run may wait for its key. False if the key stands for the one run that it is sent to.
+        name: the name that `ctx.wait_for_message` waits for.
+        value: the content, as JSON.
+        key: selects the waiting runs, for example by an order number. Ignored if the message is sent to one run.
+        id: the sender's id for deduplication. A message with the same id counts as the same message.
+        by: the sender; None for `Engine.person`.
+        is_shared: whether any run may wait for the key. False if the key identifies the one run that receives it.
     """
 
     name: str
@@ -237,11 +252,14 @@ class Message(NamedTuple):
 
 
 class NewSchedule(NamedTuple):
-    """A schedule to be made, or to take the place of the one of its name.
+    """A schedule to create. It replaces an existing schedule of the same name.
 
     Attributes:
-        data: JSON of the input of its runs.
-        options: of its runs, without functions.
+        rule: when runs are due, such as a cron expression.
+        zone: the time zone of the rule.
+        overlap: what happens if a run is due while an earlier one has not ended.
+        data: the input of its runs, as JSON.
+        options: the options of its runs, which may not contain functions.
     """
 
     name: str
@@ -254,10 +272,10 @@ class NewSchedule(NamedTuple):
 
 
 class EventHead(NamedTuple):
-    """An event without the values that it is about, which may be large: inputs, results, answers.
+    """An `Event` without its input, result or answer, which may be large.
 
     Attributes:
-        data: the rest of what it tells; ``startedAt`` as a datetime.
+        data: the remaining details of the event. ``startedAt`` is a datetime.
     """
 
     number: int
@@ -270,13 +288,16 @@ class EventHead(NamedTuple):
 
 
 class Update(ABC):
-    """Where a run stands now, and what happened since the update before. Its parts are made when somebody reads them.
+    """The current state of a run, and its events since the previous update.
+
+    The snapshot, requests and events are methods, so that an engine can build them only when they are needed.
 
     Attributes:
-        event: number of the last event that this includes.
-        result: JSON of the result, when the run is completed and this update is about that; see `_values.large`.
-        reply: what a command answered: the request, for those about one.
-        may_rewind: it replaces an update with a higher `event`, which a failover may have lost.
+        event: the number of the last event that the update includes.
+        result: the result as JSON, or a placeholder (see `_values/large.py`). None unless the update reports that the
+            run has completed.
+        reply: what the command that caused the update has returned, such as the `Request` for a vote.
+        may_rewind: whether the update replaces even one with a higher `event`, which a failover may have lost.
     """
 
     __slots__ = ("event", "may_rewind", "reply", "result", "run_id", "status")
@@ -289,41 +310,54 @@ class Update(ABC):
 
     @abstractmethod
     def read(self) -> RunSnapshot:
-        """The whole run."""
+        """Return the run's snapshot."""
 
     @abstractmethod
     def requests(self) -> list[Request]:
-        """Its open requests, oldest first."""
+        """Return the run's open requests, oldest first."""
 
     @abstractmethod
     def events(self) -> Sequence[Event]:
-        """What happened since the update before."""
+        """Return the events since the previous update."""
 
     def attention_below(self) -> list[tuple[str, str, str]]:
-        """Run, id and prompt of each attention request that it waits for in its child runs, at any depth."""
-        below = [one for one in self.read().waiting_on if one.kind == "attention"]
-        return [(one.run_id, one.request_id or "", one.prompt or "") for one in below if one.run_id is not None]
+        """Return the run id, request id and prompt of each attention request in the descendants that the run awaits."""
+        attention_waits = [wait for wait in self.read().waiting_on if wait.kind == "attention"]
+        return [
+            (wait.run_id, wait.request_id or "", wait.prompt or "")
+            for wait in attention_waits
+            if wait.run_id is not None
+        ]
 
 
 Listener = Callable[[Update | None], None]
-"""Told what happened to a run; None says that no more will be heard of it: it was deleted, or the engine closed."""
+"""Receives the updates of a run. None means that no more will come: the run was deleted, or the engine closed."""
 
 
 class Engine(Protocol):
-    """A system that keeps and executes runs: embedded on SQLite, or over HTTP on a server."""
+    """Stores and executes runs, either embedded on SQLite or PostgreSQL, or on a remote server.
+
+    Several arguments recur. `by` is the actor, and None stands for `person`. A `listener` receives the run's updates
+    after the returned one; it must be a bound method, because it is held weakly. A `cursor` is the `next_cursor` of the
+    previous page, or None for the first page.
+
+    A method that has a body here is optional, and the body is its fallback.
+    """
 
     name: str
+    """The kind of engine, such as ``http``."""
     capabilities: Mapping[str, bool]
+    """Whether the engine supports each optional feature, such as ``backup`` or ``callbacks``."""
     person: str
-    """Who acts when nothing else is said: the operating-system user, or over HTTP the signed-in person."""
+    """The default actor: the operating-system user, or the signed-in person over HTTP."""
     notices: Alerts
-    """Writes what whoever runs workers, or awaits a run, has to know at once."""
+    """Logs immediate alerts for the people who run workers or await a run."""
 
     def workflows(self) -> list[WorkflowInfo]:
-        """The workflows that can be started here, by name."""
+        """Return the workflows that can be started, sorted by name."""
 
     def _catalog(self) -> Catalog:
-        """The same workflows, for whoever needs only one of them, or only their names."""
+        """Return the same workflows as a catalog, for callers that need only one of them, or only their names."""
 
     async def start(
         self,
@@ -332,12 +366,15 @@ class Engine(Protocol):
         options: RunOptions | None,
         listener: Listener | None = None,
     ) -> Update:
-        """Accept a run; it is durable when this returns."""
+        """Start a run with `data` as the JSON of its input. The run is durable when this returns."""
 
     async def start_many(
         self, workflow: Workflow[..., Any], inputs: Sequence[bytes], options: RunOptions | None, first: int = 0
     ) -> list[str]:
-        """Accept many runs; gives their ids. Item n, counted from `first`, has the options' key and ``/n``."""
+        """Start a run for each input, and return the runs' ids.
+
+        If the options have an idempotency key, input n gets that key followed by ``/n``. The count begins at `first`.
+        """
 
     async def take_over(
         self,
@@ -349,94 +386,112 @@ class Engine(Protocol):
         again: bool = False,
         by: str | None = None,
     ) -> Update:
-        """A new run from another's journal: ``retry``, for a second time only if `again`, or ``fork``.
+        """Retry or fork a run: start a new run from its journal, and return the new run's update.
 
-        It asks people again for what `by` could not have decided alone, where something might be done twice.
+        Where an effect might be repeated, the new run asks again for approvals that `by` could not have given alone.
+
+        Args:
+            run_id: the original run.
+            kind: ``retry`` or ``fork``.
+            after_step: for a fork: the last step to keep.
+            listener: receives the updates of the new run.
+            again: allow the retry of a run that has already been retried.
+            by: the actor.
         """
 
     async def execute(self, run_id: str, command: Command) -> Update:
-        """Do a command; durable when this returns."""
+        """Apply a command to a run. The change is durable when this returns."""
 
     def steer(self, run_ids: Sequence[str], command: ControlCommand) -> AsyncIterator[BulkResult]:
-        """Do a command to many runs, and yield each result once it is durable. A retry or resume goes oldest first."""
+        """Apply a control command to many runs, and yield each result once it is durable.
+
+        A retry or resume is applied to the oldest run first.
+        """
 
     async def send(self, message: Message, run_id: str | None = None) -> int:
-        """Send a message to the runs that wait for it, now or later, or to one run; gives how many had waited."""
+        """Send a message to one run, or to all runs that wait for it now or later. Return how many were waiting."""
 
     async def call(self, run_id: str, call: Message, timeout_s: float | None) -> bytes:
-        """Send a call to a run, and return JSON of the reply. If this is cancelled, the call stays."""
+        """Send a call to a run, and return the reply as JSON. Cancelling this coroutine does not withdraw the call."""
         raise NotSupportedError("call", self.name)
 
     async def state(self, run_id: str) -> bytes:
-        """JSON of what a run has published."""
+        """Return the state that a run has published, as JSON."""
         raise NotSupportedError("state", self.name)
 
     async def schedules(self) -> list[ScheduleInfo]:
-        """Every schedule, by name."""
+        """Return all schedules, sorted by name."""
 
     async def set_schedule(self, schedule: NewSchedule, by: str | None) -> ScheduleInfo:
-        """Make a schedule, or replace the one of that name."""
+        """Create a schedule, or replace the schedule of the same name."""
 
     async def change_schedule(self, name: str, action: ScheduleAction, by: str | None) -> ScheduleInfo:
-        """Pause, resume or delete a schedule; gives it as it is, or was."""
+        """Pause, resume or delete a schedule. Return its new state, or its last state if it was deleted."""
 
     async def backfill(self, name: str, start: datetime, end: datetime, by: str | None) -> list[str]:
-        """Start the runs of a schedule's ticks between two moments; gives their ids, also of those that there were."""
+        """Start a run for each tick of a schedule in a period. Return the ids, also of runs that already existed."""
 
     async def trigger(self, name: str, by: str | None) -> str:
         """Start one run of a schedule as if it were due now, and return the run's id."""
 
     async def get(self, run_id: str, listener: Listener | None = None) -> Update:
-        """Where a run stands; with a listener, watched from exactly there on."""
+        """Return the current state of a run. A listener receives every change after exactly that state."""
 
     async def list_runs(self, filter: Filter, limit: int, cursor: str | None) -> Page[RunSnapshot]:
-        """Runs, newest first."""
+        """Return a page of matching runs, newest first unless the filter has `oldest_first`."""
 
     async def requests(self, filter: RequestFilter, limit: int, cursor: str | None) -> Page[Request]:
-        """Requests, oldest first."""
+        """Return a page of matching requests, oldest first."""
 
     async def find_request(self, request_id: str) -> Request:
-        """A request by its id, which may be shortened while it is unambiguous."""
+        """Return a request by its id, which may be shortened as long as it is unambiguous."""
 
     def recent_logs(self, run_id: str) -> list[str]:
-        """The newest lines of a run's log, as known in this process."""
+        """Return the newest log lines of a run that this process has in memory."""
 
     async def logs(self, run_id: str, after: int, limit: int) -> list[LogLine]:
-        """Lines of a run's log with a number above `after`; a negative `limit` gives the newest ones."""
+        """Return up to `limit` log lines with a number above `after`. A negative `limit` returns the newest lines."""
 
     async def steps(self, run_id: str) -> list[StepRecord]:
-        """What the journal holds of a run's operations."""
+        """Return the recorded operations of a run."""
 
     def events(self, run_id: str | None, after: int) -> AsyncIterator[Event]:
-        """Events above a number of one run, or above a cursor of all; goes on live."""
+        """Yield the stored events after `after`, and then new events as they happen.
+
+        For one run, `after` is an event number, and the iterator ends with the run. If `run_id` is None, the events are
+        those of all runs, and `after` is an `Event.cursor`.
+        """
 
     def parts(self, run_id: str) -> AsyncIterator[Part]:
-        """What the running steps of a run have sent, and send until it ends."""
+        """Yield the parts that a run's running steps have sent, and then new parts until the run ends."""
 
     def stream_items(self, run_id: str, after: str | None) -> AsyncGenerator[list[StreamItem]]:
-        """The items of a run's stream after a cursor, until it ends. An empty batch means: no more for now."""
+        """Yield the items of a run's stream after a cursor, in batches, until the run ends.
+
+        An empty batch means that there are no more items for now.
+        """
         raise NotSupportedError("execution.stream", self.name)
 
     async def read_events(self, run_id: str | None, after: int, limit: int) -> list[Event]:
         """What there is now of `events`, at most `limit`; a negative `limit` gives the newest ones."""
 
     async def read_heads(self, run_id: str, after: int, limit: int) -> list[EventHead]:
-        """As `read_events`, for those who want to know what happened and not what came of it."""
+        """Return the same events as `read_events`, without their potentially large values."""
 
     async def whole(self, holder: Holder) -> Holder:
-        """An event, step or request that this engine returned, with its value of up to 1 MiB in place of a preview."""
+        """Return an event, step or request of this engine with its preview replaced by the value, if at most 1 MiB."""
 
     def read_value(self, run_id: str, digest: str) -> AsyncIterator[bytes]:
-        """JSON of a large value that a run has, part by part."""
+        """Yield the JSON of a run's large value, in chunks."""
 
     async def read_file(self, request_id: str, digest: str) -> bytes:
-        """The content of a file in the payload of a request, by its SHA-256."""
+        """Return the content of a file in the payload of a request, by its SHA-256."""
 
     async def settled(self, run_id: str) -> None:
-        """Wait until the callbacks of a final run that live in this process have been called."""
+        """Wait until this process has called its callbacks for a run that has ended."""
 
     async def delete(self, run_id: str) -> None:
-        """Remove a final run, its children and everything of them."""
+        """Delete a run that has ended, its child runs, and all their data."""
 
     async def prune(self, older_than: datetime | timedelta, only: Filter | None = None) -> int:
         """Remove the final runs that ended before an instant, or longer ago, and return their number.
@@ -445,46 +500,46 @@ class Engine(Protocol):
         """
 
     async def prune_and_report(self, older_than: datetime | timedelta, only: Filter, started: bool) -> Removed:
-        """As `prune`, with what remains. With `started`, also remove the runs that these have started."""
+        """Prune like `prune`, and also report what remains. With `started`, also remove the runs that these started."""
         if started:
             raise NotSupportedError("pruning started runs", self.name, "delete them by their ids")
         return Removed(runs=await (self.prune(older_than) if only == Filter() else self.prune(older_than, only)))
 
     async def backup(self, target: Path) -> None:
-        """Copy everything while work goes on."""
+        """Copy the whole database to a file while work continues."""
 
     async def queues(self) -> list[QueueHealth]:
-        """How the runs of each workflow and queue are doing."""
+        """Return the health of each workflow and queue."""
         raise NotSupportedError("queues", self.name, "use one of the built-in engines")
 
     async def statistics(self) -> Statistics:
-        """Counts over all runs and requests."""
+        """Return counts over all runs and requests."""
 
     async def failures(self, filter: Filter, columns: int) -> Failures:
-        """Why runs failed that nobody has retried, in the last day unless the filter says when they ended."""
+        """Return the failed runs that were not retried, grouped by reason. The arguments are as for `histogram`."""
 
     async def histogram(self, filter: Filter, columns: int) -> Histogram:
         """How many runs ended when, in the last day unless the filter says when they ended."""
 
     async def problems(self) -> list[str]:
-        """Why nothing can be accepted at the moment; empty when all is well."""
+        """Return the reasons why the engine cannot accept work at the moment; empty if it is healthy."""
 
     async def workers(self) -> list[WorkerInfo]:
-        """Processes that work or worked here, newest first."""
+        """Return the current and former workers, newest first."""
 
     async def set_paused(self, kind: PauseKind, name: str, paused: bool, reason: str | None, by: str) -> PauseInfo:
         """Pause or resume a whole queue or workflow."""
         raise NotSupportedError(f"pausing a {kind}", self.name, "stop its workers instead")
 
     async def evict(self, worker_id: str) -> int:
-        """Take all runs away from a worker that hangs; gives how many."""
+        """Take all runs away from a worker that hangs, and return their number."""
 
     async def close(self) -> None:
-        """Stop working, park what runs, let go of everything."""
+        """Stop the worker, park its runs, and release all resources."""
 
 
 async def whole_events(engine: Engine, after: int) -> AsyncIterator[Event]:
-    """The events of all runs above a cursor, each with its whole value, which is read only when its turn comes."""
+    """Yield the events of all runs after a cursor, loading each large value only just before it is yielded."""
     async with aclosing(cast("AsyncGenerator[Event]", engine.events(None, after))) as events:
         async for event in events:
             yield await engine.whole(event)

@@ -194,7 +194,7 @@ class Calls:
         return await send(body=body)
 
     async def delete(self, path: str) -> None:
-        """Remove what is at a path. Sent once: whether a lost answer was a yes cannot be asked afterwards."""
+        """Send a DELETE request, without retries: a second try could not tell whether the first had worked."""
         await self._call("DELETE", path, should_retry=False)
 
     async def _call(

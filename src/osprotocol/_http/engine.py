@@ -1,4 +1,12 @@
-"""The engine over HTTP: the port of `osprotocol.engine` on a server's API."""
+"""`HttpEngine`: implements `Engine` by calling the API of a remote ``osp serve``.
+
+`connect` creates it for an http or https URL. The methods that have no docstring here are documented on `Engine`, in
+`osprotocol/engine.py`. Most build a request with `bodies`, send it through `Calls`, and parse the response with `load`.
+In this file, `detail` is the parsed JSON of a `RunDetail`, the API's full description of a run.
+
+Live changes arrive on one `Stream` of all the server's events. It drives `Watches`, which updates the handles of runs,
+and wakes the iterators of `events`. Both then query the server for what has changed.
+"""
 
 from __future__ import annotations
 
@@ -82,27 +90,27 @@ W = TypeVar("W", bound=Wire)
 def _asking(
     method: Callable[Concatenate[HttpEngine, P], Awaitable[T]],
 ) -> Callable[Concatenate[HttpEngine, P], Coroutine[Any, Any, T]]:
-    """A method that asks the server: refused when it cannot, and every answer is read `as_promised`."""
+    """Decorate a method that calls the server: check the engine first, and translate errors of a malformed response."""
 
     @wraps(method)
-    async def ask(engine: HttpEngine, /, *args: P.args, **kwargs: P.kwargs) -> T:
+    async def wrapper(engine: HttpEngine, /, *args: P.args, **kwargs: P.kwargs) -> T:
         engine._check_open()
         with as_promised():
             return await method(engine, *args, **kwargs)
 
-    return ask
+    return wrapper
 
 
 class HttpEngine:
-    """The runs of a server. Make it on the event loop that will use it, then `begin`.
+    """The engine of a remote server. Create it on the event loop that will use it, then call `begin`.
 
-    The server's workers execute the runs; this process only asks. Who acts is the person of the token.
+    The server's workers execute the runs; this process executes none. The actor is always the owner of the token.
 
     Args:
-        address: where the server is.
-        token: who we are.
-        clock: tells how long ago something was.
-        ids: makes the keys under which a request that is sent again counts once.
+        address: the server.
+        token: the client's token.
+        clock: converts between durations and instants, for pruning and for delayed starts.
+        ids: generates the idempotency keys of requests.
     """
 
     name = "http"
@@ -124,20 +132,25 @@ class HttpEngine:
         self.clock = clock or SystemClock()
         self.notices = Alerts()
         self._info_by_name: dict[str, WorkflowInfo] = {}
+        """The server's workflows, cached because `workflows` is synchronous."""
         self._logs = RecentLogs()
         self._reading: dict[str, asyncio.Task[None]] = {}
+        """The background tasks that refresh `_logs`, by run id."""
         self._errors = ErrorLog()
         self._bells: dict[asyncio.Event, str | None] = {}
+        """The wakeup event of each active `events` iterator, with the id of its run; None for all runs."""
         self._loop = asyncio.get_running_loop()
         self._process = os.getpid()
         self._closed = False
         self._takes_own_timeout = False
+        """Whether the server accepts `Cancel.has_own_timeout`; see `_as_server_takes`."""
 
     async def begin(self) -> None:
-        """Ask who we are and what can be started.
+        """Load the token's owner, the server's features and its workflows. Fails at once if the server is down.
 
         Raises:
-            NotSignedInError: the server does not know the token. UnreachableError: nobody answers.
+            NotSignedInError: the server does not know the token.
+            UnreachableError: the server does not respond.
         """
         try:
             me = load(Me, await self.calls.get("/me", should_retry=False))
@@ -150,11 +163,12 @@ class HttpEngine:
                 self.calls.address.url, "not an 'osp serve' server: its response has an unknown form"
             ) from None
 
-    async def _items(self, kind: type[W], path: str) -> list[W]:
-        """All of a list that has no pages."""
-        return [load(kind, one) for one in (await self.calls.get(path))["items"]]
+    async def _items(self, model_class: type[W], path: str) -> list[W]:
+        """Return all items of a list that is not paginated."""
+        return [load(model_class, item) for item in (await self.calls.get(path))["items"]]
 
     def _check_open(self) -> None:
+        """Raise if the engine is closed, or is used from another process or event loop than its own."""
         if self._closed:
             raise EngineClosedError()
         if os.getpid() != self._process:
@@ -165,33 +179,44 @@ class HttpEngine:
     # --------------------------------------------------------------------- live
 
     def _is_interested(self) -> bool:
+        """Return whether a watched run or an `events` iterator needs the live stream."""
         return bool(self.watches) or bool(self._bells)
 
     def _on_open(self) -> None:
+        """Have all listeners query the server, because the live stream may have missed events."""
         self.watches.ask_all()
         self._ring()
 
     def _ring(self) -> None:
-        """Whoever reads events reads again."""
-        for bell in self._bells:
-            bell.set()
+        """Wake every `events` iterator, so that it queries the server again."""
+        for wakeup in self._bells:
+            wakeup.set()
 
-    def _on_message(self, kind: str, told: Any) -> None:
+    def _on_message(self, kind: str, payload: Any) -> None:
+        """Handle a log line or an event from the live stream."""
         if kind == "log":
-            run_id = told.pop("runId")
+            run_id = payload.pop("runId")
             if run_id in self.watches:
-                self._logs.add(run_id, [load(LogLine, told)])
-        elif isinstance(told, dict) and "number" in told and "runId" in told:
-            self.watches.on_event(told)
-            for bell, run_id in self._bells.items():
-                if run_id is None or run_id == told["runId"]:
-                    bell.set()
+                self._logs.add(run_id, [load(LogLine, payload)])
+        elif isinstance(payload, dict) and "number" in payload and "runId" in payload:
+            self.watches.on_event(payload)
+            for wakeup, run_id in self._bells.items():
+                if run_id is None or run_id == payload["runId"]:
+                    wakeup.set()
 
-    def _updated(self, detail: dict[str, Any], listener: Listener | None, mark: int, reply: Any = None) -> Update:
+    def _updated(self, detail: dict[str, Any], listener: Listener | None, generation: int, reply: Any = None) -> Update:
+        """Return the `Update` for a response, notify the run's existing listeners, and subscribe a new one.
+
+        Args:
+            detail: the run, as the server has returned it.
+            listener: the listener to subscribe, if any.
+            generation: what `Watches.mark` returned before the request. Unused without a listener, so callers pass 0.
+            reply: see `Update.reply`.
+        """
         update = ReceivedUpdate(detail, reply=reply)
         self.watches.tell(detail)
         if listener is not None and not update.status.is_final:
-            self.watches.add(update.run_id, update.event, listener, mark)
+            self.watches.add(update.run_id, update.event, listener, generation)
         return update
 
     # --------------------------------------------------------------- the verbs
@@ -206,27 +231,29 @@ class HttpEngine:
     ) -> Update:
         name = workflow if isinstance(workflow, str) else workflow.name
         if options is not None and not isinstance(workflow, str):
+            # A function cannot be sent, so compute the key of the run's limit here.
             options = workflow._keyed(options, data)
-        mark = self.watches.mark()
+        generation = self.watches.mark()
         try:
             detail = await self._as_starters(
-                options, lambda sent: self.calls.post("/runs", bodies.start_body(name, data, sent))
+                options, lambda final_options: self.calls.post("/runs", bodies.start_body(name, data, final_options))
             )
         except IdempotencyConflictError:
+            # Old releases only: they did not sort sets, so the idempotency key may belong to this input unsorted.
             if not isinstance(data, ReorderedJson):
                 raise
             return await self.start(workflow, data.unsorted_json, options, listener)
-        return self._updated(detail, listener, mark, reply=detail["id"])
+        return self._updated(detail, listener, generation, reply=detail["id"])
 
     @_asking
     async def start_many(
         self, workflow: Workflow[..., Any], inputs: Sequence[bytes], options: RunOptions | None, first: int = 0
     ) -> list[str]:
-        async def post(sent: RunOptions | None) -> list[str]:
-            ids: list[str] = []
-            for body in bodies.start_many_bodies(workflow.name, inputs, sent, first):
-                ids += (await self.calls.post("/runs/many", body))["runIds"]
-            return ids
+        async def post(final_options: RunOptions | None) -> list[str]:
+            run_ids: list[str] = []
+            for body in bodies.start_many_bodies(workflow.name, inputs, final_options, first):
+                run_ids += (await self.calls.post("/runs/many", body))["runIds"]
+            return run_ids
 
         return await self._as_starters(options, post)
 
@@ -235,6 +262,7 @@ class HttpEngine:
         self, workflow: Workflow[..., Any], inputs: Sequence[bytes], options: RunOptions, *, is_many: bool
     ) -> None:
         """Raise what a start would raise because of its workflow or options, without storing anything."""
+        # The body is built only for its checks of the options.
         bodies.start_body(workflow.name, b"", options if is_many else workflow._keyed(options, inputs[0]))
         if workflow.name not in self._info_by_name:
             await self._load_workflows()  # the server may have been deployed since
@@ -244,7 +272,11 @@ class HttpEngine:
         self._info_by_name = {info.name: info for info in await self._items(WorkflowInfo, "/workflows")}
 
     def _as_server_takes(self, options: RunOptions) -> RunOptions:
-        """Return options that the server accepts, and log it if they have lost their own cleanup limit."""
+        """Return options that the server accepts.
+
+        Old releases only: such a server takes a cleanup timeout of exactly 10 s for the default, and rejects the field
+        that marks it as explicit. The field is then dropped, and the loss is logged.
+        """
         if self._takes_own_timeout or not options._has_own_ten_seconds:
             return options
         problem = NotSupportedError("Cancel.has_own_timeout", "http", "upgrade the server, or set 10_001")
@@ -252,18 +284,24 @@ class HttpEngine:
         return options._with_default_cleanup_timeout()
 
     async def _as_starters(self, options: RunOptions | None, post: Callable[[RunOptions | None], Awaitable[T]]) -> T:
-        """Post a start, in a step or callback with the starters of its run."""
+        """Complete the options of a start, and call `post` with them.
+
+        A run that a step or callback starts inherits the *starters* of that code's run: the people who started it, and
+        whom `four_eyes` bars from approving. The server cannot see the calling code, so they are sent in `by`.
+        """
         options = options and self._as_server_takes(options)
         if options is not None and (options.start_at or options.expires):
+            # A test may have frozen the time of this process, but not that of the server.
             start_at = for_server(options.start_at, self.clock)
             options = replace(options, start_at=start_at, expires=for_server(options.expires, self.clock))
-        given, inherited = options or no_options(), inherited_starters()
+        base_options, inherited = options or no_options(), inherited_starters()
         if not inherited:
             return await post(options)
         try:
-            return await post(replace(given, by=tuple(dict.fromkeys((*given.starters, *inherited)))))
+            return await post(replace(base_options, by=tuple(dict.fromkeys((*base_options.starters, *inherited)))))
         except InvalidValueError as error:
-            if given.by is not None or [path for path, _ in error.problems] != ["$.options.by"]:
+            # Old releases only: such a server rejects `by`. Unless the caller has set it, start without it.
+            if base_options.by is not None or [path for path, _ in error.problems] != ["$.options.by"]:
                 raise
         problem = NotSupportedError("RunOptions.by", "http", "upgrade the server, so that four_eyes excludes them")
         self._errors.report("a run that a step starts does not get the starters of the step's run", problem)
@@ -280,36 +318,39 @@ class HttpEngine:
         again: bool = False,
         by: str | None = None,
     ) -> Update:
-        mark = self.watches.mark()
+        generation = self.watches.mark()
         path = bodies.run_path(run_id, f"/{kind}")
         body, token = bodies.take_over_body(kind, after_step, again), await self._token_for(by or self.person)
         detail = await self.calls.post(path, body, token=token)
-        return self._updated(detail, listener, mark, reply=detail["id"])
+        return self._updated(detail, listener, generation, reply=detail["id"])
 
     @_asking
     async def execute(self, run_id: str, command: c.Command) -> Update:
         path, body = bodies.request_of_command(run_id, command)
-        answer = await self.calls.post(path, body, token=await self._token_for(getattr(command, "by", self.person)))
-        if isinstance(command, c.Pause | c.Resume | c.Cancel | c.RetryNow):  # answered with the run itself
-            return self._updated(answer, None, 0, reply=True)
+        response_json = await self.calls.post(
+            path, body, token=await self._token_for(getattr(command, "by", self.person))
+        )
+        if isinstance(command, c.Pause | c.Resume | c.Cancel | c.RetryNow):  # these routes return the run
+            return self._updated(response_json, None, 0, reply=True)
+        # The other routes return the request that was opened or answered, so read the run separately.
         detail = await self.calls.get(bodies.run_path(run_id))
-        return self._updated(detail, None, 0, reply=load_request(answer))
+        return self._updated(detail, None, 0, reply=load_request(response_json))
 
     async def steer(self, run_ids: Sequence[str], command: c.ControlCommand) -> AsyncIterator[BulkResult]:
-        for at in range(0, len(run_ids), limits.PAGE_SIZE):
-            for result in await self._steer_page(run_ids[at : at + limits.PAGE_SIZE], command):
+        for start in range(0, len(run_ids), limits.PAGE_SIZE):
+            for result in await self._steer_page(run_ids[start : start + limits.PAGE_SIZE], command):
                 yield result
 
     @_asking
     async def _steer_page(self, run_ids: Sequence[str], command: c.ControlCommand) -> list[BulkResult]:
         body, token = bodies.bulk_body(run_ids, command), await self._token_for(command.by)
-        return [load(BulkResult, one) for one in (await self.calls.post("/runs/bulk", body, token=token))["items"]]
+        return [load(BulkResult, item) for item in (await self.calls.post("/runs/bulk", body, token=token))["items"]]
 
     async def _token_for(self, by: str) -> Token | None:
-        """The token of who acts: over HTTP that is the signed-in person and nobody else.
+        """Check that `by` is the signed-in person, and return None, which tells `Calls.post` to use the client's token.
 
         Raises:
-            NotPermittedError: it is somebody else.
+            NotPermittedError: `by` is another person.
         """
         if check_person(by) != identity(self.person):
             raise NotPermittedError(self.person, f"act as {by!r}", f"connect with a token of {by} instead")
@@ -323,22 +364,25 @@ class HttpEngine:
 
     @_asking
     async def call(self, run_id: str, call: Message, timeout_s: float | None) -> bytes:
+        # The server waits for the reply for a limited time, and then responds "pending". Repeat until it has one.
         began_s = monotonic_s()
         while True:
-            left_ms = None if timeout_s is None else max(1, round(1_000 * (began_s + timeout_s - monotonic_s())))
+            remaining_ms = None if timeout_s is None else max(1, round(1_000 * (began_s + timeout_s - monotonic_s())))
             try:
-                found = await self.calls.post(bodies.run_path(run_id, "/calls"), bodies.call_body(call, left_ms))
+                response_json = await self.calls.post(
+                    bodies.run_path(run_id, "/calls"), bodies.call_body(call, remaining_ms)
+                )
             except UnreachableError:
                 if timeout_s is not None and monotonic_s() >= began_s + timeout_s:
                     raise
                 continue  # `post` has paused, and the call's id makes it safe to repeat
-            if not found["pending"]:
-                return f"{encode(found['result'])}{found.get(METADATA_KEY, '')}".encode()
+            if not response_json["pending"]:
+                return f"{encode(response_json['result'])}{response_json.get(METADATA_KEY, '')}".encode()
 
     @_asking
     async def state(self, run_id: str) -> bytes:
-        found = await self.calls.get(bodies.run_path(run_id, "/state"))
-        return f"{encode(found['state'])}{found.get(METADATA_KEY, '')}".encode()
+        response_json = await self.calls.get(bodies.run_path(run_id, "/state"))
+        return f"{encode(response_json['state'])}{response_json.get(METADATA_KEY, '')}".encode()
 
     @_asking
     async def schedules(self) -> list[ScheduleInfo]:
@@ -354,13 +398,14 @@ class HttpEngine:
         return await self._schedule(bodies.schedule_path(name, action), b"{}", by)
 
     async def _schedule(self, path: str, body: bytes, by: str | None) -> ScheduleInfo:
+        """Post a change of a schedule, and return the schedule."""
         return load(ScheduleInfo, await self.calls.post(path, body, token=await self._token_for(by or self.person)))
 
     @_asking
     async def backfill(self, name: str, start: datetime, end: datetime, by: str | None) -> list[str]:
         body, token = bodies.body_of(BackfillBody(start=start, end=end)), await self._token_for(by or self.person)
-        answer = await self.calls.post(bodies.schedule_path(name, "backfill"), body, token=token)
-        return [str(one) for one in answer["runIds"]]
+        response_json = await self.calls.post(bodies.schedule_path(name, "backfill"), body, token=token)
+        return [str(run_id) for run_id in response_json["runIds"]]
 
     @_asking
     async def trigger(self, name: str, by: str | None) -> str:
@@ -370,17 +415,17 @@ class HttpEngine:
 
     @_asking
     async def get(self, run_id: str, listener: Listener | None = None) -> Update:
-        path, mark = bodies.run_path(run_id), self.watches.mark()
-        detail, lines = await asyncio.gather(
+        path, generation = bodies.run_path(run_id), self.watches.mark()
+        detail, log_page = await asyncio.gather(
             self.calls.get(path), self.calls.get(path + "/logs", _newest(limits.LOG_LINES_IN_MEMORY))
         )
-        self._logs.add(detail["id"], [load(LogLine, line) for line in lines["items"]])
-        return self._updated(detail, listener, mark)
+        self._logs.add(detail["id"], [load(LogLine, line) for line in log_page["items"]])
+        return self._updated(detail, listener, generation)
 
     @_asking
     async def list_runs(self, filter: Filter, limit: int, cursor: str | None) -> Page[RunSnapshot]:
         page = await self.calls.get("/runs", bodies.runs_query(filter, limit, cursor))
-        return Page(items=tuple(load(RunSnapshot, one) for one in page["items"]), next_cursor=page["nextCursor"])
+        return Page(items=tuple(load(RunSnapshot, item) for item in page["items"]), next_cursor=page["nextCursor"])
 
     @_asking
     async def requests(self, filter: RequestFilter, limit: int, cursor: str | None) -> Page[Request]:
@@ -389,22 +434,23 @@ class HttpEngine:
 
     @_asking
     async def find_request(self, request_id: str) -> Request:
-        found = await self.calls.get(bodies.request_path(request_id))
-        request = load_request(found)
-        request._annex = found.get(METADATA_KEY, "")
+        response_json = await self.calls.get(bodies.request_path(request_id))
+        request = load_request(response_json)
+        request._annex = response_json.get(METADATA_KEY, "")
         return request
 
     def recent_logs(self, run_id: str) -> list[str]:
-        """What is known at once; that it was wanted brings what came since, for the next time."""
+        """Return the cached lines at once, and fetch newer ones in the background for the next call."""
         if not self._closed and run_id not in self._reading:
             self._reading[run_id] = start_task(self._read_logs(run_id), self._loop)
         return self._logs.newest(run_id)
 
     async def _read_logs(self, run_id: str) -> None:
-        last = self._logs.last(run_id)
+        """Add the lines after the last cached one to the cache; the newest lines if none is cached."""
+        last_number = self._logs.last(run_id)
         try:
-            await self.logs(run_id, last, limits.PAGE_SIZE if last else -limits.LOG_LINES_IN_MEMORY)
-        except Exception as error:  # noqa: BLE001 - the next one who wants them asks again
+            await self.logs(run_id, last_number, limits.PAGE_SIZE if last_number else -limits.LOG_LINES_IN_MEMORY)
+        except Exception as error:  # noqa: BLE001 - the next call of `recent_logs` tries again
             if not is_refusal(error):
                 self._errors.report("cannot read the log of a run", error)
         finally:
@@ -417,20 +463,24 @@ class HttpEngine:
         return lines
 
     async def _numbered(self, path: str, after: int, limit: int) -> list[dict[str, Any]]:
-        """What there is at a path above a number, at most `limit`; a negative `limit` gives the newest ones."""
+        """Return up to `limit` events or log lines with a number above `after`, reading as many pages as needed.
+
+        A negative `limit` returns the newest items instead, and ignores `after`.
+        """
         if limit < 0:
+            # The server returns only one page of the newest items. For more, read all of them and keep the end.
             if -limit > limits.PAGE_SIZE:
                 return (await self._numbered(path, 0, limits.NUMBER))[limit:]
             return list((await self.calls.get(path, _newest(-limit)))["items"])
-        found: list[dict[str, Any]] = []
-        while len(found) < limit:
-            size = min(limit - len(found), limits.PAGE_SIZE)
-            page = await self.calls.get(path, {"after": after, "limit": size})
-            found += page["items"]
+        items: list[dict[str, Any]] = []
+        while len(items) < limit:
+            page_limit = min(limit - len(items), limits.PAGE_SIZE)
+            page = await self.calls.get(path, {"after": after, "limit": page_limit})
+            items += page["items"]
             if page["nextCursor"] is None:
                 break
             after = page["nextCursor"]
-        return found
+        return items
 
     @_asking
     async def steps(self, run_id: str) -> list[StepRecord]:
@@ -439,41 +489,50 @@ class HttpEngine:
     async def events(self, run_id: str | None, after: int) -> AsyncIterator[Event]:
         self._check_open()
         if run_id is not None:
+            # The id may be shortened, but `_on_message` compares whole ids.
             run_id = ReceivedUpdate(await self.calls.get(bodies.run_path(run_id))).run_id
-        bell, first = asyncio.Event(), after
-        self._bells[bell] = run_id
+        wakeup, initial_after = asyncio.Event(), after
+        self._bells[wakeup] = run_id
         self.stream.ensure()
         try:
             while not self._closed:
-                bell.clear()
-                found: list[Event] = []
+                # Clear before the query, so that an event that arrives during it is not missed.
+                wakeup.clear()
+                new_events: list[Event] = []
                 try:
-                    found = await self._next_events(run_id, after)
-                    if not found and run_id is not None and await self._has_ended(run_id, after, first):
+                    new_events = await self._next_events(run_id, after)
+                    if not new_events and run_id is not None and await self._has_ended(run_id, after, initial_after):
                         return
                 except UnreachableError:
-                    pass  # the stream rings when there is a server again
-                for event in found:
+                    pass  # the live stream wakes this loop when the server is back
+                for event in new_events:
                     after = event.cursor if run_id is None else event.number
                     yield event
-                if not found:
-                    await bell.wait()
+                if not new_events:
+                    await wakeup.wait()
             raise EngineClosedError()
         finally:
-            del self._bells[bell]
+            del self._bells[wakeup]
 
     @_asking
     async def _next_events(self, run_id: str | None, after: int) -> list[Event]:
-        """The next page of events that is not empty, if there is one. The server bounds the bytes of a page."""
+        """Return the next non-empty page of events; an empty list if there are no more events for now."""
         path = "/events" if run_id is None else bodies.run_path(run_id, "/events")
         while True:
             page = await self.calls.get(path, {"after": after, "limit": limits.PAGE_SIZE})
             if page["items"] or page["nextCursor"] is None:
-                return [load(Event, one) for one in page["items"]]
+                return [load(Event, item) for item in page["items"]]
             after = page["nextCursor"]
 
     @_asking
     async def _has_ended(self, run_id: str, after: int, first: int) -> bool:
+        """Return whether a run has ended and all its events have been yielded.
+
+        `after` is the number of the last yielded event, and `initial_after` is where the iterator began.
+
+        Raises:
+            StoreError: an event that was yielded no longer exists, because a database failover has lost it.
+        """
         update = ReceivedUpdate(await self.calls.get(bodies.run_path(run_id)))
         if after > max(first, update.event):
             raise StoreError("the database", "a failover has lost events of this stream; read them again")
@@ -482,22 +541,25 @@ class HttpEngine:
     @_asking
     async def read_events(self, run_id: str | None, after: int, limit: int) -> list[Event]:
         path = "/events" if run_id is None else bodies.run_path(run_id, "/events")
-        return [load(Event, one) for one in await self._numbered(path, after, limit)]
+        return [load(Event, item) for item in await self._numbered(path, after, limit)]
 
     async def read_heads(self, run_id: str, after: int, limit: int) -> list[EventHead]:
-        found = await self.read_events(run_id, after, limit)
-        return [EventHead(one.number, one.type, one.at, one.status, one.key, one.name, one.data or {}) for one in found]
+        events = await self.read_events(run_id, after, limit)
+        return [
+            EventHead(event.number, event.type, event.at, event.status, event.key, event.name, event.data or {})
+            for event in events
+        ]
 
     def parts(self, run_id: str) -> AsyncIterator[Part]:
         self._check_open()
         return parts_of(self.calls, run_id)
 
     def stream_items(self, run_id: str, after: str | None) -> AsyncGenerator[list[StreamItem]]:
-        """The items of a run's stream after a cursor."""
+        """Return the items of a run's stream after a cursor."""
         return stream_of(self.calls, run_id, after)
 
     async def whole(self, holder: Holder) -> Holder:
-        return holder  # the server has put the value in
+        return holder  # the server has already replaced the preview with the value
 
     async def read_value(self, run_id: str, digest: str) -> AsyncIterator[bytes]:
         self._check_open()
@@ -509,7 +571,7 @@ class HttpEngine:
         return await self.calls.download_file(bodies.request_path(request_id, f"/files/{quote(digest, safe='')}"))
 
     async def settled(self, run_id: str) -> None:
-        """Nothing to wait for: callbacks live in the server's processes."""
+        """Return at once. Callbacks run in the server's processes, so there is nothing to wait for here."""
 
     # -------------------------------------------------------------- maintenance
 
@@ -518,6 +580,7 @@ class HttpEngine:
         await self.calls.delete(bodies.run_path(run_id))
 
     async def prune(self, older_than: datetime | timedelta, only: Filter | None = None) -> int:
+        # False: keep the runs that the pruned runs have started.
         return (await self.prune_and_report(older_than, only or Filter(), False)).runs
 
     @_asking
@@ -557,6 +620,7 @@ class HttpEngine:
     @_asking
     async def problems(self) -> list[str]:
         try:
+            # Any request would do. This only tests whether the server responds.
             await self.calls.get("/workers")
         except UnreachableError as error:
             return [str(error)]
@@ -584,7 +648,8 @@ class HttpEngine:
         self._closed = True
         self.notices.close()
         self._ring()
-        await self.calls.stop()  # first: a connection that is made while its task is cancelled would stay open
+        # Stop the requests before cancelling tasks. A connection that a cancelled task is making would stay open.
+        await self.calls.stop()
         await cancel_all(*self._reading.values())
         await self.stream.close()
         await self.watches.close()
@@ -592,4 +657,5 @@ class HttpEngine:
 
 
 def _newest(limit: int) -> dict[str, Any]:
+    """Return the query parameters for the newest `limit` items of a list."""
     return {"newest": "true", "limit": limit}
