@@ -1,4 +1,8 @@
-"""`Execution.attend`: passes each open request of a run to a function of the program."""
+"""Implements `Execution.attend`, which passes each open request of a run to a function of the user's program.
+
+That function, `ask`, typically prompts a person and sends the answer. The requests include those of the child runs that
+the run waits for. A request gets a new *revision* when it is asked again, for example after an invalid answer.
+"""
 
 from __future__ import annotations
 
@@ -21,12 +25,12 @@ Ask = Callable[[Request], Awaitable[object]]
 
 @dataclass(eq=False, repr=False)
 class Attending:
-    """Calls `ask` once for each revision of each open request, one at a time. See `Execution.attend`.
+    """Calls `ask` once for each revision of each open request, one at a time. The entry point is `until`.
 
     Args:
-        engine: has the run.
-        ask: the program's function.
-        updates: receives each update of the run.
+        engine: the engine of the run.
+        ask: the user's function.
+        updates: receives each update of the run. It serves only as a wakeup; the state is read from `latest`.
         latest: returns the newest update of the run.
         on_answer: called with the update that follows an answer to a request of the run itself, not of a child.
     """
@@ -37,55 +41,63 @@ class Attending:
     latest: Callable[[], Update]
     on_answer: Callable[[Update], None]
     _asked: set[tuple[str, int]] = field(default_factory=set, init=False)
+    """The id and revision of each request that has been passed to `ask`."""
 
     async def until(self, wait_for_end: Callable[[], Coroutine[Any, Any, RunStatus]]) -> RunStatus:
-        """Ask until `wait_for_end` returns the final status of the run, and return that status."""
-        ended = start_task(wait_for_end())
+        """Pass requests to `ask` until `wait_for_end` returns the final status of the run, and return that status."""
+        end_task = start_task(wait_for_end())
         try:
-            while not ended.done():
-                request = next((one for one in await self._open_requests() if _version(one) not in self._asked), None)
+            while not end_task.done():
+                request = next(
+                    (candidate for candidate in await self._open_requests() if _version(candidate) not in self._asked),
+                    None,
+                )
                 if request is None:
-                    await self._wait_for_update(ended)
+                    await self._wait_for_update(end_task)
                 else:
                     self._asked.add(_version(request))
-                    await self._ask_while_open(request, ended)
-            return await ended
+                    await self._ask_while_open(request, end_task)
+            return await end_task
         finally:
-            await cancel_all(ended)
+            await cancel_all(end_task)
 
     async def _open_requests(self) -> list[Request]:
+        """Return the open requests, each bound to a `Responder` for its own run so that `ask` can answer it."""
         update = self.latest()
-        own = Responder(self.engine, update.run_id, self.on_answer)
+        own_responder = Responder(self.engine, update.run_id, self.on_answer)
         return [
-            (own if one.run_id == update.run_id else Responder(self.engine, one.run_id)).bind(one)
-            for one in await open_requests(self.engine, update)
+            (own_responder if request.run_id == update.run_id else Responder(self.engine, request.run_id)).bind(request)
+            for request in await open_requests(self.engine, update)
         ]
 
     async def _wait_for_update(self, *tasks: asyncio.Task[Any]) -> None:
         """Wait until the run changes or one of the tasks ends."""
-        update = start_task(self.updates.get())
+        next_update = start_task(self.updates.get())
         try:
-            await asyncio.wait((update, *tasks), return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait((next_update, *tasks), return_when=asyncio.FIRST_COMPLETED)
         finally:
-            await cancel_all(update)
+            await cancel_all(next_update)
         while not self.updates.empty():
             self.updates.get_nowait()
 
-    async def _ask_while_open(self, request: Request, ended: asyncio.Task[RunStatus]) -> None:
+    async def _ask_while_open(self, request: Request, end_task: asyncio.Task[RunStatus]) -> None:
         """Call `ask` for one request, and cancel the call if another person answers or the request expires."""
         prompt, is_withdrawn = Prompt(), False
-        asking = start_task(self._call(request, prompt))
+        ask_task = start_task(self._call(request, prompt))
         try:
-            while not asking.done() and not is_withdrawn:
-                await self._wait_for_update(*({asking} if ended.done() else {asking, ended}))
-                is_open = not ended.done() and _version(request) in map(_version, await self._open_requests())
+            while not ask_task.done() and not is_withdrawn:
+                await self._wait_for_update(*({ask_task} if end_task.done() else {ask_task, end_task}))
+                is_open = not end_task.done() and _version(request) in map(_version, await self._open_requests())
+                # If `ask` has closed the request with its own answer, let it finish.
                 is_withdrawn = not is_open and not prompt.is_answered
         finally:
-            await cancel_all(asking)
-        if not is_withdrawn or not asking.cancelled():
-            asking.result()
+            await cancel_all(ask_task)
+        # Raise what `ask` has raised, except for the cancellation above.
+        if not is_withdrawn or not ask_task.cancelled():
+            ask_task.result()
 
     async def _call(self, request: Request, prompt: Prompt) -> None:
+        """Call `ask`. This runs in its own task, so `current_prompt` is set only for this call."""
         current_prompt.set(prompt)
         try:
             await self.ask(request)
@@ -97,7 +109,7 @@ class Attending:
 
 async def open_requests(engine: Engine, update: Update) -> list[Request]:
     """Return the open requests of a run and of the child runs that it waits for, oldest first."""
-    found = update.requests()
+    requests = update.requests()
     for wait in update.read().waiting_on:
         if wait.run_id is not None and wait.request_id is not None and wait.kind != "message":
             try:
@@ -105,8 +117,8 @@ async def open_requests(engine: Engine, update: Update) -> list[Request]:
             except RequestNotFoundError:
                 continue  # deleted meanwhile
             if request.status == "open":
-                found.append(request)
-    return sorted(found, key=lambda request: request.opened_at)
+                requests.append(request)
+    return sorted(requests, key=lambda request: request.opened_at)
 
 
 def _version(request: Request) -> tuple[str, int]:

@@ -1,8 +1,13 @@
-"""The actions on runs, and which runs a bulk action means, for Python, the terminal, HTTP and the console.
+"""Selects and orders the runs of a bulk action, for the Python client, the CLI, the API and the console.
 
-A retry or resume goes oldest first, so that runs keep their order under a limit. A cancel or pause goes newest first,
-so that no queued run takes the slot that an older one has just freed. But a cancel reaches a run before its
-descendants: it would take their end for a failure. The engine sees to that within one call, this module across calls.
+A caller finds runs with a `Selector`, or has their ids, and passes them to `steer`. The order matters:
+
+- A retry or resume goes oldest first, so that runs keep their order under a limit.
+- A cancel or pause goes newest first, so that no queued run takes the slot that an older run has just freed.
+- A cancel also reaches a run before its descendants, because the run would take their end for a failure.
+
+The engine ensures the order within one call (`_engine/bulk.py`). This module ensures it across pages and HTTP requests.
+The *depth* of a run is its number of ancestors.
 """
 
 from __future__ import annotations
@@ -25,12 +30,22 @@ from osprotocol.protocol.snapshot import RunSnapshot
 
 ActionName = Literal["pause", "resume", "retry", "retry-now", "cancel"]
 PAUSING = "pausing; running steps finish first"
+"""The message for a run that was paused while steps are still running."""
 _UNFINISHED = tuple(status for status in RunStatus if not status.is_final)
 _CANCEL_CURSOR = re.compile(r"([0-9]{1,18})\.([0-9]{1,18})\.([0-9]{1,4})\.([0-9]{1,4})")
+"""The cursor of `Selector._page_by_depth`: its last four arguments, joined by dots."""
 
 
 class Action(NamedTuple):
-    """What an operator can do to a run with one of `statuses`. `done` describes the result."""
+    """An operator's action on a run.
+
+    Attributes:
+        name: the name in the API and the CLI.
+        command: the class of the command that performs the action.
+        statuses: the statuses of the runs to which the action applies.
+        is_oldest_first: whether a bulk action begins with the oldest run.
+        done: the words that report success, such as ``paused``.
+    """
 
     name: ActionName
     command: type[c.ControlCommand]
@@ -39,7 +54,7 @@ class Action(NamedTuple):
     done: str
 
     def command_with(self, **options: Any) -> c.ControlCommand:
-        """Return the command, with those of the options that it has."""
+        """Return the action's command, ignoring the options for which it has no field."""
         return self.command(**{name: value for name, value in options.items() if name in self.command._fields})
 
 
@@ -57,78 +72,117 @@ ACTION_BY_COMMAND = {action.command: action for action in ACTION_BY_NAME.values(
 
 
 def reject_empty(filter: Mapping[str, object]) -> None:
-    """Reject a part of a filter that was given but is empty, as an unset variable makes it."""
+    """Raise `InvalidOptionError` for an empty filter value. An unset shell variable must not select all runs."""
     for name, value in filter.items():
         if (value.strip() if isinstance(value, str) else value) in ("", (), [], {}, set()):
             raise InvalidOptionError(name, "is empty; give it a value, or leave it out to match all runs")
 
 
 class Selector:
-    """Finds the runs that a command means by a filter.
+    """Finds the runs to which a bulk action applies. Clients call `all`; a server calls `page`.
 
     Args:
-        only_applicable: a filter without a status leaves out the runs whose status the action rejects.
+        engine: lists the runs.
+        command: the command to be applied. It determines the order, and the defaults of the filter.
+        run_filter: the user's filter.
+        only_applicable: if the filter has no status, leave out the runs whose status the action rejects.
     """
 
     def __init__(
-        self, engine: Engine, command: c.ControlCommand, chosen: Filter, *, only_applicable: bool = False
+        self, engine: Engine, command: c.ControlCommand, run_filter: Filter, *, only_applicable: bool = False
     ) -> None:
         self._engine, self._action = engine, ACTION_BY_COMMAND[type(command)]
         reject_empty(
-            {"workflow": chosen.workflow, "text": chosen.text, "parent": chosen.parent_id, "failure": chosen.failure}
+            {
+                "workflow": run_filter.workflow,
+                "text": run_filter.text,
+                "parent": run_filter.parent_id,
+                "failure": run_filter.failure,
+            }
         )
         if isinstance(command, c.RetryRun):
-            chosen = to_retry(chosen, command.again)
-        elif only_applicable and not chosen.status:
-            chosen = replace(chosen, status=self._action.statuses)
-        self._chosen = replace(chosen, retrying=chosen.retrying or isinstance(command, c.RetryNow))
+            run_filter = to_retry(run_filter, command.again)
+        elif only_applicable and not run_filter.status:
+            run_filter = replace(run_filter, status=self._action.statuses)
+        self._chosen = replace(run_filter, retrying=run_filter.retrying or isinstance(command, c.RetryNow))
 
     async def all(self, limit: int | None = None, cursor: str | None = None) -> list[RunSnapshot]:
-        """Return the runs in the order of their results: all after a list's cursor, or the first `limit` to act on."""
+        """Return the matching runs, in the order in which their results are reported.
+
+        `limit` keeps only the runs to act on first. `cursor`, from a list of runs, skips the runs before it.
+        """
         if limit is not None and (type(limit) is not int or limit < 1):
             raise InvalidOptionError("limit", f"must be a whole number of at least 1, not {limit!r}")
         runs = [run async for run in runs_of(self._engine, self._chosen, cursor)]
         if self._action.is_oldest_first:
             runs.reverse()
         elif self._action.name == "cancel" and limit is not None and limit < len(runs):
+            # The limit must not select a child run and leave out its parent.
             runs = await _parents_first(self._engine, runs)
         return self._in_order(runs[:limit])
 
     async def page(
         self, limit: int, cursor: str | None, find: Callable[[str], Awaitable[RunState]]
     ) -> tuple[list[RunSnapshot], str | None]:
-        """On a server: return the next runs to act on, and the cursor after them. `find` also finds hidden runs."""
-        chosen = replace(self._chosen, oldest_first=self._action.is_oldest_first)
-        has_families = self._action.name == "cancel" and chosen.children is not False and chosen.parent_id is None
-        if has_families and (place := _CANCEL_CURSOR.fullmatch(cursor or "")):
-            return await self._page_by_depth(limit, find, *map(int, place.groups()))
-        page = await self._engine.list_runs(chosen, limit, cursor)
-        if not has_families or page.next_cursor is None or not page.items:
+        """Return the next runs to act on, and the cursor of the following page; None after the last page.
+
+        `find` reads a run's state by id. It also finds runs that are hidden from the user, such as a run's parent.
+        """
+        run_filter = replace(self._chosen, oldest_first=self._action.is_oldest_first)
+        # A cancel that may match both a run and its descendants is paged by depth, unless it fits in one page.
+        needs_depth_order = (
+            self._action.name == "cancel" and run_filter.children is not False and run_filter.parent_id is None
+        )
+        if needs_depth_order and (cursor_match := _CANCEL_CURSOR.fullmatch(cursor or "")):
+            return await self._page_by_depth(limit, find, *map(int, cursor_match.groups()))
+        page = await self._engine.list_runs(run_filter, limit, cursor)
+        if not needs_depth_order or page.next_cursor is None or not page.items:
             return self._in_order(page.items), page.next_cursor
-        end = (await find(page.items[0].id)).key + 1  # later runs, such as those of a cleanup, are not meant
-        return await self._page_by_depth(limit, find, end, end, int(bool(chosen.children)), 1)
+        # Leave out the runs that start from now on, such as the child runs of a cleanup.
+        end_key = (await find(page.items[0].id)).key + 1
+        # Begin at depth 0, or at 1 if only child runs match. Depth 1 is always scanned, which reveals any deeper runs.
+        return await self._page_by_depth(limit, find, end_key, end_key, int(bool(run_filter.children)), 1)
 
     async def _page_by_depth(
-        self, limit: int, find: Callable[[str], Awaitable[RunState]], before: int, end: int, depth: int, deepest: int
+        self,
+        limit: int,
+        find: Callable[[str], Awaitable[RunState]],
+        before_key: int,
+        end_key: int,
+        depth: int,
+        max_depth: int,
     ) -> tuple[list[RunSnapshot], str | None]:
-        """Go through the list below the key `end` once for each generation, up to the deepest that it has shown."""
+        """Return a page of a cancel that takes all runs of depth 0 first, then those of depth 1, and so on.
+
+        The engine cannot filter by depth, so the list is scanned once for each depth, newest first.
+
+        Args:
+            limit: the most runs to return.
+            find: see `page`.
+            before_key: the current scan continues with the runs whose key is lower.
+            end_key: each further scan begins with the runs whose key is lower.
+            depth: the depth that the current scan selects.
+            max_depth: the greatest depth seen so far.
+        """
         runs, depth_by_id = list[RunSnapshot](), dict[str, int]()
 
         async def parent_of(run_id: str) -> str | None:
             return (await find(run_id)).parent_id
 
-        while depth <= deepest:
-            async for run in runs_of(self._engine, replace(self._chosen, children=depth > 0), str(before)):
-                own = depth and await _depth(run.id, parent_of, depth_by_id)
-                deepest = max(deepest, own)
-                if own == depth:
+        while depth <= max_depth:
+            async for run in runs_of(self._engine, replace(self._chosen, children=depth > 0), str(before_key)):
+                # The scan for depth 0 lists no child runs, so it needs no lookup.
+                run_depth = depth and await _depth(run.id, parent_of, depth_by_id)
+                max_depth = max(max_depth, run_depth)
+                if run_depth == depth:
                     if len(runs) == limit:
-                        return runs, f"{(await find(run.id)).key + 1}.{end}.{depth}.{deepest}"
+                        return runs, f"{(await find(run.id)).key + 1}.{end_key}.{depth}.{max_depth}"
                     runs.append(run)
-            depth, before = depth + 1, end
+            depth, before_key = depth + 1, end_key
         return runs, None
 
     def _in_order(self, runs: Sequence[RunSnapshot]) -> list[RunSnapshot]:
+        """Return the runs unchanged for a newest-first action, otherwise with children just before their parent."""
         if not self._action.is_oldest_first:
             return list(runs)
         run_by_id = {run.id: run for run in runs}
@@ -136,6 +190,7 @@ class Selector:
 
 
 async def _depth(run_id: str, parent_of: Callable[[str], Awaitable[str | None]], depth_by_id: dict[str, int]) -> int:
+    """Return the number of a run's ancestors, and cache it in `depth_by_id`. A run that is not found has depth 0."""
     if run_id not in depth_by_id:
         depth_by_id[run_id] = 0
         with suppress(RunNotFoundError):  # hidden, or deleted since
@@ -145,6 +200,7 @@ async def _depth(run_id: str, parent_of: Callable[[str], Awaitable[str | None]],
 
 
 async def _parents_first(engine: Engine, runs: Sequence[RunSnapshot]) -> list[RunSnapshot]:
+    """Sort runs by depth, keeping their order within each depth."""
     run_by_id, depth_by_id = {run.id: run for run in runs}, dict[str, int]()
 
     async def parent_of(run_id: str) -> str | None:
@@ -156,15 +212,18 @@ async def _parents_first(engine: Engine, runs: Sequence[RunSnapshot]) -> list[Ru
 
 
 async def steer(
-    engine: Engine, run_ids: Sequence[str], command: c.ControlCommand, found: Sequence[RunSnapshot] = ()
+    engine: Engine, run_ids: Sequence[str], command: c.ControlCommand, snapshots: Sequence[RunSnapshot] = ()
 ) -> AsyncIterator[BulkResult]:
-    """Yield a result for each run. `found` has the same runs, if a `Selector` has found them."""
+    """Apply a command to runs, and yield a result for each. Errors are reported in the results, not raised.
+
+    If a `Selector` has found the runs, pass them as `snapshots`. That saves reading them again to order them.
+    """
     if engine.name == "http" and len(run_ids) > limits.PAGE_SIZE:  # a server orders only the runs of one request
         if isinstance(command, c.Cancel):
-            for result in await _cancel_in_requests(engine, run_ids, command, list(found)):
+            for result in await _cancel_in_requests(engine, run_ids, command, list(snapshots)):
                 yield result
             return
-        if isinstance(command, c.Resume | c.RetryRun) and not found:
+        if isinstance(command, c.Resume | c.RetryRun) and not snapshots:
             run_ids = await _named_oldest_first(engine, run_ids)
     async for result in _steer(engine, run_ids, command):
         yield result
@@ -173,11 +232,16 @@ async def steer(
 async def _cancel_in_requests(
     engine: Engine, run_ids: Sequence[str], command: c.Cancel, runs: list[RunSnapshot]
 ) -> list[BulkResult]:
+    """Cancel more runs than fit in one HTTP request, parents first. Return the results in the order of `run_ids`.
+
+    `runs` has the snapshots of those runs. If it is empty, they are read here.
+    """
     for run_id in () if runs else run_ids:
         with suppress(OSProtocolError):  # the action reports it
             runs.append((await engine.get(run_id)).read())
-    ordered = [run.id for run in await _parents_first(engine, runs)]
-    result_by_id = {one.run_id: one async for one in _steer(engine, [*ordered, *run_ids], command)}
+    ordered_ids = [run.id for run in await _parents_first(engine, runs)]
+    # `run_ids` adds the runs that could not be read. `_steer` drops the duplicates.
+    result_by_id = {result.run_id: result async for result in _steer(engine, [*ordered_ids, *run_ids], command)}
     for run in runs:
         if not run.status.is_final:
             result_by_id[run.id] = await cancelled_with_parent(engine, result_by_id[run.id], was_unfinished=True)
@@ -185,7 +249,12 @@ async def _cancel_in_requests(
 
 
 async def cancelled_with_parent(engine: Engine, result: BulkResult, *, was_unfinished: bool = False) -> BulkResult:
-    """Correct the result of a child that an earlier request of the same cancel has ended, through an ancestor."""
+    """Turn the rejection of a cancel into a success if the run was already cancelled together with an ancestor.
+
+    That happens when an earlier request of the same bulk cancel has reached the ancestor. Any child run that is
+    cancelled counts. With `was_unfinished`, the caller knows that the run had not ended before, so it need not be a
+    child.
+    """
     if result.code == InvalidTransitionError.code:
         with suppress(OSProtocolError):  # the rejection stands
             run = (await engine.get(result.run_id)).read()
@@ -195,16 +264,16 @@ async def cancelled_with_parent(engine: Engine, result: BulkResult, *, was_unfin
 
 
 async def _steer(engine: Engine, run_ids: Sequence[str], command: c.ControlCommand) -> AsyncIterator[BulkResult]:
-    """Yield a result for each run. An error that stops the action is the result of all runs that are left."""
-    left = dict.fromkeys(run_ids)
+    """Validate and send the command. An error that stops the action becomes the result of every remaining run."""
+    remaining_ids = dict.fromkeys(run_ids)
     try:
         check_text(getattr(command, "reason", None), "reason")
         check_command(command)
-        async for result in engine.steer(list(left), command):
-            del left[result.run_id]
+        async for result in engine.steer(list(remaining_ids), command):
+            del remaining_ids[result.run_id]
             yield result
     except OSProtocolError as error:
-        for run_id in left:
+        for run_id in remaining_ids:
             yield rejected(run_id, error)
 
 
@@ -214,33 +283,37 @@ def rejected(run_id: str, error: OSProtocolError) -> BulkResult:
 
 
 def families_in_order(runs: Iterable[tuple[str, str | None]]) -> list[str]:
-    """Return the ids in the given order, but children right before their parent, whose resume would resume them too.
+    """Return the run ids in the given order, except that children come just before their parent.
+
+    Resuming a parent resumes its children too, so they must have their own turn first.
 
     Args:
-        runs: the id of each run and that of its parent, oldest first.
+        runs: the id of each run and of its parent, oldest first.
     """
-    parents = dict(runs)
-    children: dict[str | None, list[str]] = {}
-    for run_id, parent in parents.items():
-        children.setdefault(parent if parent in parents else None, []).append(run_id)
+    parent_by_id = dict(runs)
+    children_by_parent: dict[str | None, list[str]] = {}
+    for run_id, parent in parent_by_id.items():
+        # A run whose parent is not in the list is a root, under None.
+        children_by_parent.setdefault(parent if parent in parent_by_id else None, []).append(run_id)
 
-    def below(parent: str | None) -> Iterator[str]:
-        for run_id in children.get(parent, ()):
-            yield from below(run_id)
+    def descendants_of(parent: str | None) -> Iterator[str]:
+        for run_id in children_by_parent.get(parent, ()):
+            yield from descendants_of(run_id)
             yield run_id
 
-    return list(below(None))
+    return list(descendants_of(None))
 
 
 async def _named_oldest_first(engine: Engine, run_ids: Sequence[str]) -> list[str]:
     """Sort run ids, oldest first. Runs that cannot be read come first; the action on them reports the error."""
 
-    async def age(run_id: str) -> int:
+    async def start_cursor(run_id: str) -> int:
         try:
-            started = await engine.read_events(run_id, 0, 1)
+            # Read the run's first event. Its cursor orders it among the events of all runs.
+            first_events = await engine.read_events(run_id, 0, 1)
         except OSProtocolError:
             return 0
-        return started[0].cursor if started else 0
+        return first_events[0].cursor if first_events else 0
 
-    ages = {run_id: await age(run_id) for run_id in run_ids}
-    return sorted(run_ids, key=ages.__getitem__)
+    start_cursor_by_id = {run_id: await start_cursor(run_id) for run_id in run_ids}
+    return sorted(run_ids, key=start_cursor_by_id.__getitem__)

@@ -1,4 +1,9 @@
-"""The thread that waits for a call of the blocking client. Code that uses the caller's objects must run there."""
+"""Lets a task of the blocking client run a function in the thread that is waiting for it.
+
+The blocking client executes each call as a task on an event loop in another thread. Some of the caller's objects, such
+as a database connection, must be used in the caller's thread. `_blocking/call.py` implements `Caller` and sets
+`current_caller`; `_postgres/caller/kinds.py` uses it.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +14,7 @@ from typing import Any, Protocol
 
 
 class Caller(Protocol):
-    """Waits for `task`, and executes functions for it meanwhile."""
+    """A thread that is blocked until `task` ends, and runs functions for that task meanwhile."""
 
     task: asyncio.Task[None] | None
 
@@ -21,6 +26,9 @@ current_caller: ContextVar[Caller | None] = ContextVar("osprotocol_caller", defa
 
 
 def waiting_caller() -> Caller | None:
-    """Return the caller that waits for this task. Tasks that only inherited the variable have none."""
+    """Return the thread that is waiting for the current task; None if there is none, as with the async client.
+
+    A task that has only inherited `current_caller` gets None too, because the thread does not wait for it.
+    """
     caller = current_caller.get()
     return caller if caller is not None and caller.task is asyncio.current_task() else None

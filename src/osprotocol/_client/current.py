@@ -1,4 +1,11 @@
-"""The engines of the connected clients: where a workflow starts if the caller names no client."""
+"""The registry of connected clients, which decides where a workflow starts if the caller names no client.
+
+`Client` calls `prepare` before it connects, `enter` once it is connected, and `leave` when it closes. `connected` picks
+the current client.
+
+The module also has process-wide variables that other layers assign. Most are for a *step process*: a subprocess of a
+worker that executes steps with ``process=True`` (`_runtime/processes/child.py`).
+"""
 
 from __future__ import annotations
 
@@ -27,7 +34,14 @@ class Target(NamedTuple):
 
 
 class CallbackCall(NamedTuple):
-    """A call of a plain callback on an event loop, which stands still meanwhile."""
+    """A synchronous callback that is executing on an event loop, and so blocks that loop.
+
+    Attributes:
+        option: the name of the option that registered the callback.
+        function: the callback.
+        run_id: the run that it was called for, if any.
+        since_s: when the call began, on the monotonic clock.
+    """
 
     option: str
     function: Callable[..., Any]
@@ -36,10 +50,22 @@ class CallbackCall(NamedTuple):
 
 
 callback_by_thread: dict[int, CallbackCall] = {}
+"""The callback that each thread is executing. `_engine/worker/callbacks.py` sets it.
+
+The worker's watchdog reads it to name what blocks the loop, and the blocking client to detect a call from a callback.
+"""
 
 
 class Connected(NamedTuple):
-    """A connected client, and what another thread needs to call it."""
+    """A connected client, and what another thread needs to call it.
+
+    Attributes:
+        target: how to connect to the same database or server again, if that is possible.
+        loop: the event loop that the client runs on.
+        thread: the id of that loop's thread.
+        process: the id of the process that connected. After a fork, it is not the current process.
+        variables: the context variables at the time of connecting.
+    """
 
     client: object
     engine: Engine
@@ -55,17 +81,20 @@ _connected_by_client: dict[object, Connected] = {}
 _opened_here: ContextVar[tuple[object, ...]] = ContextVar("osprotocol_clients", default=())
 """The clients that this task or thread has opened, or inherited from the code that started it. Some may be closed."""
 before_connect: Callable[[], None] | None = None
-"""Set while a step process imports a module, which must not start the program's runs again."""
+"""Called before a client connects. A step process sets it to reject that while it imports the user's module.
+
+The import must not start the program's runs again.
+"""
 worker_target: Target | None = None
-"""In a step process: its worker's database. Not in ``OSP_URL``, where subprocesses would get its password."""
+"""In a step process: the worker's database. It is not put in ``OSP_URL``, where subprocesses would see the password."""
 connect: Callable[..., Any] | None = None
-"""`osprotocol.connect`, for a step process, which is in a layer below it."""
+"""`osprotocol.connect`, which assigns itself here. A step process is in a lower layer, and may not import it."""
 engine_for_start: Callable[[], Awaitable[Engine]] | None = None
-"""In a step process, and under the fixture: returns the engine for an async start without a client."""
+"""In a step process and under the test fixture: returns the engine for an async start without a client."""
 
 
 def default_address() -> str | None:
-    """Return where a client without a URL connects; None for the nearest database file."""
+    """Return the URL for a client that was given none; None for the nearest database file."""
     return address_in_environment() if worker_target is None else worker_target.url
 
 
@@ -73,13 +102,16 @@ def prepare(client: object) -> None:
     """Make a client that is about to connect the current one, for the calling code and the runs that it executes."""
     if before_connect is not None:
         before_connect()
-    _opened_here.set((*(known for known in _opened_here.get() if known in _connected_by_client), client))
+    # Drop the closed clients, so that the tuple does not grow forever.
+    _opened_here.set(
+        (*(earlier_client for earlier_client in _opened_here.get() if earlier_client in _connected_by_client), client)
+    )
 
 
 def enter(client: object, engine: Engine, target: Target | None) -> None:
     """Register a client that has connected."""
-    place = asyncio.get_running_loop(), threading.get_ident(), os.getpid()
-    _connected_by_client[client] = Connected(client, engine, target, *place, copy_context())
+    loop_thread_process = asyncio.get_running_loop(), threading.get_ident(), os.getpid()
+    _connected_by_client[client] = Connected(client, engine, target, *loop_thread_process, copy_context())
 
 
 def leave(client: object) -> None:
@@ -88,32 +120,36 @@ def leave(client: object) -> None:
 
 
 def connected() -> Connected | None:
-    """Return the open client whose ``async with`` encloses the calling code, else the one that connected last."""
-    known = _connected_by_client.copy()  # another thread may connect or close meanwhile
-    clients = [client for client in _opened_here.get() if client in known] or list(known)
-    return known[clients[-1]] if clients else None
+    """Return the current client, or None if no client is connected.
+
+    That is the innermost open client whose ``async with`` encloses the calling code, otherwise the newest in the
+    process.
+    """
+    connected_by_client = _connected_by_client.copy()  # another thread may connect or close meanwhile
+    clients = [client for client in _opened_here.get() if client in connected_by_client] or list(connected_by_client)
+    return connected_by_client[clients[-1]] if clients else None
 
 
 def all_connected() -> list[Connected]:
     """Return the open clients that this process has connected, the newest last."""
-    return [known for known in _connected_by_client.copy().values() if known.process == os.getpid()]
+    return [entry for entry in _connected_by_client.copy().values() if entry.process == os.getpid()]
 
 
 def current_client() -> object:
-    """Return the client of `connected`.
+    """Return the current client; see `connected`.
 
     Raises:
         NoClientError: no client is connected.
     """
-    known = connected()
-    if known is None:
+    entry = connected()
+    if entry is None:
         raise NoClientError()
-    return known.client
+    return entry.client
 
 
 def current_engine() -> Engine:
-    """Return the engine of `current_client`."""
-    known = connected()
-    if known is None:
+    """Return the engine of the current client, or raise `NoClientError`."""
+    entry = connected()
+    if entry is None:
         raise NoClientError()
-    return known.engine
+    return entry.engine

@@ -1,4 +1,9 @@
-"""`Gates`: requests that a client adds to a run from outside, and waits for."""
+"""Implements `Execution.wait_for_approval` and `Execution.wait_for_input`.
+
+A *gate* is a request that a client adds to a run from outside, as opposed to one that the workflow's code opens. The
+engine checks an answer only against the request's JSON Schema. The Python type is known only here and may reject more,
+in which case a new request is opened that names the problem.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +34,15 @@ from osprotocol.protocol.request import Approval, Request
 
 @dataclass
 class Gates:
-    """Opens gates through the handle of a run."""
+    """Opens gates on one run, and waits for their answers. `Execution` supplies the attributes.
+
+    Attributes:
+        _engine: the engine of the run.
+        _latest: returns the newest update of the run.
+        _listening: returns a context manager with a queue that receives the run's updates.
+        _execute: sends a command to the run, and returns its reply.
+        _read: downloads the JSON of a large value, by digest.
+    """
 
     _engine: Engine
     _latest: Callable[[], Update]
@@ -40,61 +53,79 @@ class Gates:
     async def approval(
         self,
         message: str,
-        decides: ApprovalConfig,
+        config: ApprovalConfig,
         payload: Any,
-        shown: str | None,
+        payload_json: str | None,
         edit: Any,
         on_reject: Literal["cancel", "continue"],
     ) -> Approval:
-        """See `Execution.wait_for_approval`."""
-        check_config(decides)
-        editable, asked = None if edit is None else Editable(edit, shown, payload), message
+        """Open an approval request, and return its outcome. See `Execution.wait_for_approval`.
+
+        Args:
+            message: the question.
+            config: who may approve, and how many must.
+            payload: the value to approve.
+            payload_json: the same value as JSON; None if there is no payload.
+            edit: the `edit` option, which lets approvers change the payload; None if they may not.
+            on_reject: what a rejection does to the run.
+        """
+        check_config(config)
+        editable, prompt = None if edit is None else Editable(edit, payload_json, payload), message
         while True:
-            command = approval_request(0, None, None, asked, decides, shown, on_reject, editable)
-            closed = await self._decided(command)
-            approval = approval_of(closed)
+            # The engine fills in the run's key (0), and a gate has no epoch and no position.
+            command = approval_request(0, None, None, prompt, config, payload_json, on_reject, editable)
+            closed_request = await self._decided(command)
+            approval = approval_of(closed_request)
             if editable is None or not approval.approved:
                 return approval
             try:
-                value = editable.approved(encode(approval.value) + closed._annex)
+                # `_annex` is the value's type metadata, which belongs after its JSON.
+                value = editable.approved(encode(approval.value) + closed_request._annex)
                 return approval.model_copy(update={"value": value})
             except InvalidValueError as error:
-                # Someone changed it who had only the schema: ask again, and say why.
+                # The edit fits the schema but not the Python type. Ask again, and say why.
                 problems = "; ".join(f"{path}: {problem}" for path, problem in error.problems)
-                asked = f"{message} ({problems})"
+                prompt = f"{message} ({problems})"
 
     async def input(self, prompt: str, type: Any, timeout: float | timedelta | None) -> Any:
-        """See `Execution.wait_for_input`."""
+        """Open an input request, and return the answer as an instance of `type`. See `Execution.wait_for_input`."""
         check_prompt(prompt, "prompt of wait_for_input")
-        answers: Codec[Any] = Codec(type, f"answer to {prompt!r}")
-        milliseconds = span_ms(timeout, "wait_for_input.timeout", least=1)
-        command = input_request(0, None, None, prompt, answers, milliseconds)
+        answer_codec: Codec[Any] = Codec(type, f"answer to {prompt!r}")
+        timeout_ms = span_ms(timeout, "wait_for_input.timeout", least=1)
+        command = input_request(0, None, None, prompt, answer_codec, timeout_ms)
         while True:
-            closed = await self._decided(command)
-            if closed.status == "expired":
-                raise InputExpiredError(self._latest().run_id, prompt, milliseconds)
-            answer = (
-                encode(closed.answer) + closed._annex if closed.large is None else await self._read(closed.large.digest)
+            closed_request = await self._decided(command)
+            if closed_request.status == "expired":
+                raise InputExpiredError(self._latest().run_id, prompt, timeout_ms)
+            answer_json = (
+                encode(closed_request.answer) + closed_request._annex
+                if closed_request.large is None
+                else await self._read(closed_request.large.digest)
             )
             try:
-                return answers.load(answer)
+                return answer_codec.load(answer_json)
             except InvalidValueError as error:
-                # Someone answered who had only the schema: ask again, and say why.
+                # The answer fits the schema but not the Python type. Ask again, and say why.
                 problems = "; ".join(f"{path}: {message}" for path, message in error.problems)
-                command = input_request(0, None, None, f"{prompt} ({problems})", answers, milliseconds)
+                command = input_request(0, None, None, f"{prompt} ({problems})", answer_codec, timeout_ms)
 
     async def _decided(self, command: c.OpenRequest) -> Request:
-        with self._listening() as queue:
-            asked: Request = await self._execute(command)
+        """Open a request, and return it once it has been answered or has expired.
+
+        Raises:
+            InvalidTransitionError: the request was cancelled, or the run ended first.
+        """
+        with self._listening() as updates:
+            opened: Request = await self._execute(command)
             while True:
-                has_ended = (
-                    self._latest().status.is_final
-                )  # before the request is read, which may be decided on the way
-                found = await self._engine.find_request(asked.id)
-                if found.status not in ("open", "cancelled"):
-                    return found
-                if found.status == "cancelled" or has_ended:
+                # Read the run's status before the request. Otherwise an answer and the run's end could both come
+                # between the two reads, and the request would seem unanswered.
+                has_ended = self._latest().status.is_final
+                request = await self._engine.find_request(opened.id)
+                if request.status not in ("open", "cancelled"):
+                    return request
+                if request.status == "cancelled" or has_ended:
                     run = self._latest()
-                    why = "" if run.status.is_final else "the request was cancelled"
-                    raise InvalidTransitionError(run.run_id, "wait for an answer", run.status.value, why)
-                await queue.get()
+                    reason = "" if run.status.is_final else "the request was cancelled"
+                    raise InvalidTransitionError(run.run_id, "wait for an answer", run.status.value, reason)
+                await updates.get()

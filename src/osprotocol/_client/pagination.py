@@ -1,4 +1,4 @@
-"""`Listing`: a list that is read page by page."""
+"""`Listing`: the result of the client's list methods, which can be awaited for a page or iterated for all items."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ class Listing(Generic[T]):
 
     Args:
         read: takes a limit and a cursor, and returns that page.
-        limit: of an awaited page.
-        cursor: where an awaited page begins.
+        limit: the size of an awaited page. Iteration ignores it.
+        cursor: where the page or the iteration begins; None for the beginning.
     """
 
     def __init__(self, read: Callable[[int, str | None], Awaitable[Page[T]]], limit: int, cursor: str | None) -> None:

@@ -1,4 +1,8 @@
-"""`Responder`: sends votes and answers to the run that requested them."""
+"""Validates what a client sends to a run: votes, answers, other commands, messages and calls.
+
+`Responder` implements the answering methods of both `Execution` and `Request`. It turns their arguments into commands,
+and sends those to the engine.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +34,12 @@ from osprotocol.protocol.request import Request
 
 
 class Prompt:
-    """One call of the `ask` function of `Execution.attend`, which may be answering its request now."""
+    """The state of one call of the `ask` function of `Execution.attend`.
+
+    Attributes:
+        is_answered: whether `ask` has sent an answer, or is sending one. `attend.py` then does not cancel it when the
+            request closes.
+    """
 
     def __init__(self) -> None:
         self.is_answered = False
@@ -62,18 +71,19 @@ def message_of(name: str, value: Any, key: str, id: str | None, by: str | None) 
     """Return a validated message.
 
     Raises:
-        InvalidNameError: its name is empty, too long or not printable. InvalidValueError: the value has no JSON form.
-        LimitExceededError: it is too large.
+        InvalidNameError: the name is empty, too long or not printable.
+        InvalidValueError: the value has no JSON form.
+        LimitExceededError: the value is too large.
     """
-    text = dump_untyped(value, f"message {name!r}", "message")
-    return Message(check_name(name, "message name"), text, str(key), id, by)
+    value_json = dump_untyped(value, f"message {name!r}", "message")
+    return Message(check_name(name, "message name"), value_json, str(key), id, by)
 
 
 def call_of(name: str, value: Any, id: str | None, by: str | None = None) -> Message:
-    """As `message_of`, for a call. It always has an id, so that it can be sent again."""
-    most = limits.IDEMPOTENCY_KEY_CHARACTERS
-    if id is not None and not 0 < len(id := str(id)) <= most:
-        raise InvalidOptionError("call.id", f"must have 1 to {most} characters, not {len(id)}")
+    """Return a validated call. It gets a random id if it has none, so that it can safely be sent again."""
+    max_characters = limits.IDEMPOTENCY_KEY_CHARACTERS
+    if id is not None and not 0 < len(id := str(id)) <= max_characters:
+        raise InvalidOptionError("call.id", f"must have 1 to {max_characters} characters, not {len(id)}")
     id = id or f"{Ids().bits(128):032x}"
     return Message(check_name(name, "call name"), dump_untyped(value, f"call {name!r}", "message"), "", id, by)
 
@@ -81,11 +91,15 @@ def call_of(name: str, value: Any, id: str | None, by: str | None = None) -> Mes
 class Responder:
     """Sends votes and answers to one run.
 
-    Every request that is read through a client carries one. It is not part of the request's data, so it is not
-    compared, copied or pickled with it.
+    Every `Request` that is read through a client carries a responder, which is not part of the request's data. So a
+    responder equals None and any other responder, is shared by deep copies, and is pickled as None.
+
+    The methods share three arguments. `request_id` is None to let the engine find the run's open request. `by` is None
+    for the engine's person. `seen` is the digest of the request as the person saw it, so that a changed request rejects
+    the answer.
 
     Args:
-        engine: has the run.
+        engine: the engine of the run.
         run_id: the run.
         on_answer: called with the update that follows each answer.
     """
@@ -100,7 +114,7 @@ class Responder:
 
     __hash__ = None  # type: ignore[assignment]
 
-    def __deepcopy__(self, known: Any) -> Responder:
+    def __deepcopy__(self, memo: Any) -> Responder:
         return self
 
     def __reduce__(self) -> tuple[type[None], tuple[()]]:
@@ -122,23 +136,34 @@ class Responder:
         value: Any = None,
     ) -> Request:
         """Send one person's vote; see `Execution.approve`."""
-        person, text = self._engine.person if by is None else by, approval_text(value, "value of approve", "edit")
+        person, edited_json = (
+            self._engine.person if by is None else by,
+            approval_text(value, "value of approve", "edit"),
+        )
         vote = c.Vote(
-            person, approved, request_id and typed_id(request_id), check_text(reason, "reason"), seen, channel, text
+            person,
+            approved,
+            request_id and typed_id(request_id),
+            check_text(reason, "reason"),
+            seen,
+            channel,
+            edited_json,
         )
         return await self._send(vote)
 
     async def respond(self, value: Any, request_id: str | None, by: str | None, seen: str | None) -> Request:
         """Answer an input or attention request; see `Execution.respond`."""
         try:
-            text = dump_untyped(value, "answer", "answer")
+            answer_json = dump_untyped(value, "answer", "answer")
         except InvalidValueError as error:
+            # Each problem is a pair of a path and a message.
             if is_json_limit_problem(error.problems[0][1]):
                 raise  # the same error as for such JSON over HTTP
             raise InvalidAnswerError(self._run_id, request_id or "", error.problems) from None
-        parse(text, "answer")
+        # Parse only to raise for JSON that could not be read back.
+        parse(answer_json, "answer")
         person = self._engine.person if by is None else by
-        return await self._send(c.Respond(person, text, request_id and typed_id(request_id), seen))
+        return await self._send(c.Respond(person, answer_json, request_id and typed_id(request_id), seen))
 
     async def delegate(self, to: str, reason: str | None, request_id: str | None, by: str | None) -> Request:
         """Let another person answer on behalf of `by`; see `Execution.delegate`."""
@@ -154,12 +179,15 @@ class Responder:
         return file
 
     async def _send(self, command: c.Vote | c.Respond) -> Request:
+        """Send a vote or an answer, and return the request as it is afterwards."""
         prompt = current_prompt.get() or Prompt()
+        # Set this before sending, because `attend` may see the request close before this call returns.
         prompt.is_answered = True
         try:
             update = await execute(self._engine, self._run_id, command)
         except BaseException as error:
             prompt.is_answered = False
+            # Old releases only: their callers expect a different error if the run has ended.
             if isinstance(error, RequestClosedError) and command.request_id is None:
                 kind = "approval" if isinstance(command, c.Vote) else "input"
                 await _compat.raise_if_run_ended(error, kind, self._engine)
@@ -173,10 +201,10 @@ class Responder:
 
 
 def check_text(text: str | None, what: str) -> str | None:
-    """Return a text, such as a reason, after checking its length.
+    """Return a text, such as a reason, after checking its length. `name` names it in the error.
 
     Raises:
-        LimitExceededError: it is longer than TEXT_CHARACTERS.
+        LimitExceededError: the text is longer than TEXT_CHARACTERS.
     """
     if text is not None and len(text) > limits.TEXT_CHARACTERS:
         raise LimitExceededError(what, len(text), "TEXT_CHARACTERS", limits.TEXT_CHARACTERS)

@@ -1,4 +1,4 @@
-"""The errors of runs that ended without a result."""
+"""Builds the exception that a client raises for a run that failed or was cancelled, from the run's stored error."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import ErrorInfo, RunSnapshot
 
 _NOTED_ITEMS = 3
+"""How many failed items of a fan-out, such as `ctx.map`, are added to the exception as notes."""
 
 
 def error_of(run: RunSnapshot) -> Exception:

@@ -1,4 +1,8 @@
-"""The labels that a start gets from its caller: from the run that executes there, and from `@on_start` hooks."""
+"""Adds the labels that a new run gets from the code that starts it.
+
+There are two sources: the inherited labels of the run whose workflow code, step or callback is calling, and the user's
+`@on_start` hooks, which typically read context variables such as the current tenant.
+"""
 
 from __future__ import annotations
 
@@ -15,38 +19,42 @@ from osprotocol.protocol.run import RunOptions, _is_uuid, _problem_of_labels
 from osprotocol.workflow import OwnCode, Workflow, running
 
 callback_labels: ContextVar[str | None] = ContextVar("osprotocol_callback_labels", default=None)
-"""The stored labels of the run whose callback executes here."""
+"""While a callback executes: the labels of its run, in their stored form."""
 
 
 def with_caller_labels(workflow: Workflow[..., Any], options: RunOptions) -> RunOptions:
-    """Return the options with those labels. Its own values take precedence, and then those of the hooks.
+    """Return the options with the caller's labels added, and marked to be inherited in turn.
 
-    Workflow code and callbacks only inherit: `@around_step` has not restored their context, so a hook would miss it.
+    Labels in `options` take precedence over those of hooks, which take precedence over inherited ones.
     """
     hooks.import_deferred()
-    here, stored = running.get(), callback_labels.get()
-    is_callers_context = stored is None if here is None else not isinstance(here, OwnCode)
-    if here is not None:
-        stored = (here.context if isinstance(here, OwnCode) else here)._labels
-    labels = {} if stored is None else RunLabels.parse(stored).inherited
-    for hook in tuple(hooks.start_hooks.values()) if is_callers_context else ():
+    running_code, stored_labels = running.get(), callback_labels.get()
+    # Call the hooks in application code and in steps, but not in callbacks or workflow code (`OwnCode`). There,
+    # `@around_step` has not restored the context that a hook would read.
+    should_call_hooks = stored_labels is None if running_code is None else not isinstance(running_code, OwnCode)
+    if running_code is not None:
+        stored_labels = (running_code.context if isinstance(running_code, OwnCode) else running_code)._labels
+    labels = {} if stored_labels is None else RunLabels.parse(stored_labels).inherited
+    for hook in tuple(hooks.start_hooks.values()) if should_call_hooks else ():
         labels |= _checked(hook(workflow), f"the result of on_start hook {qualified_name(hook)}")
     if not labels:
         return options
-    names = tuple(dict.fromkeys((*options.inherited_labels, *labels)))
-    return replace(options, labels={**labels, **options.labels}, inherited_labels=names)
+    inherited_names = tuple(dict.fromkeys((*options.inherited_labels, *labels)))
+    return replace(options, labels={**labels, **options.labels}, inherited_labels=inherited_names)
 
 
-def _checked(given: Any, what: str) -> dict[str, str]:
-    if given is not None and not isinstance(given, Mapping):
-        raise InvalidOptionError(what, f"must be a dict of labels or None, not {type(given).__name__}")
+def _checked(hook_result: Any, source_name: str) -> dict[str, str]:
+    """Validate the result of a hook, and return it with string values. Labels that are None are dropped."""
+    if hook_result is not None and not isinstance(hook_result, Mapping):
+        raise InvalidOptionError(source_name, f"must be a dict of labels or None, not {type(hook_result).__name__}")
     labels = {}
-    for name, value in (given or {}).items():
+    for name, value in (hook_result or {}).items():
         if not isinstance(name, str) or not (isinstance(value, str | int | None) or _is_uuid(value)):
             problem = f"label {name!r} must be named by a string and be a string, an integer or a UUID"
-            raise InvalidOptionError(what, f"{problem}, not {type(value).__name__}")
+            raise InvalidOptionError(source_name, f"{problem}, not {type(value).__name__}")
         if value is not None:
+            # `str.__str__` returns the value of a string enum's member, where `str` may return its name.
             labels[name] = str.__str__(value) if isinstance(value, str) else str(value)
-    if found := _problem_of_labels(labels):
-        raise InvalidOptionError(what, found)
+    if labels_problem := _problem_of_labels(labels):
+        raise InvalidOptionError(source_name, labels_problem)
     return labels
