@@ -1,4 +1,10 @@
-"""Immediate one-line alerts on the standard logger ``osprotocol``, for people who run workers or await a run."""
+"""Logs one-line alerts on the standard logger ``osprotocol``, for people who run workers or await a run.
+
+Each engine has one `Alerts`, as `Engine.notices`; `_engine/worker/alerts.py` decides when most alerts are due. One bug
+can fail thousands of runs, so alerts with the same *group key* form a *series*. The first few of a series are logged
+individually, and the rest are counted and summarized at growing intervals. The series ends after an interval in which
+nothing was counted.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +25,10 @@ _LOGGED_INDIVIDUALLY = 3
 _GRACE_S = 0.1
 """Failure alerts wait this long, so that a caller who awaits the run has received its error by then."""
 _PAUSE_S = 2.0
+"""The first interval between the summaries of a series. It doubles up to `_MAX_PAUSE_S`."""
 _MAX_PAUSE_S = 60.0
 _STACK_EVERY_S = 600.0
+"""How often, at most, the traceback of the same failure is logged."""
 _MAX_REMEMBERED = 10_000
 _MAX_CHARACTERS = 300
 _MAX_ADVICE_CHARACTERS = 4_000
@@ -29,16 +37,17 @@ _MAX_ADVICE_CHARACTERS = 4_000
 _log = logging.getLogger("osprotocol")
 
 _Kind: TypeAlias = tuple[Hashable, ...]
+"""A group key: the values that all alerts of a series have in common."""
 _Line: TypeAlias = tuple[Any, ...]
 """A template and its arguments. Error trackers group records by their templates."""
 
 
 class Cause(NamedTuple):
-    """Why a run failed. Failures that differ in one of the first three fields are logged apart.
+    """Why a run failed. Failures that differ in one of the first three fields belong to different series.
 
     Attributes:
         step: the step that failed, if one did.
-        error_type: the class of what that step raised, else of what the workflow raised.
+        error_type: the class name of what that step raised, otherwise of what the workflow raised.
         places: the files and lines at which the exception and its causes were raised.
         error: a redacted copy of the exception.
         items: the texts that name the failed items of a fan-out.
@@ -53,14 +62,16 @@ class Cause(NamedTuple):
 
 @dataclass(slots=True)
 class _Series:
-    """Alerts of one kind about different runs.
+    """The alerts with one group key, about different runs.
 
     Attributes:
         level: the log level.
-        about: the attributes that all its records share.
-        summary: the line that reports a count, without that first argument.
-        suppressed: how many alerts were not logged since the last line.
-        pause_s: the delay before the next summary.
+        `about`: the log record attributes that all these alerts share.
+        summary: the template and arguments of the summary, without its first argument, the count.
+        `written`: how many alerts were logged individually.
+        suppressed: how many alerts were only counted since the last summary.
+        `pause_s`: the delay before the next summary.
+        timer: logs the next summary, or ends the series.
     """
 
     level: int
@@ -73,14 +84,14 @@ class _Series:
 
 
 class Alerts:
-    """Logs alerts about runs: the first few of each kind individually, then periodic counts of the rest.
+    """Logs alerts about runs: the first few of each series individually, then periodic counts of the rest.
 
-    A record has the run's id as its attribute ``run_id``, and is marked with ``is_alert``.
+    The log records have the attribute ``is_alert``, and ``run_id`` if they are about one run.
 
     Attributes:
-        command: how to invoke `osp` for these runs.
-        is_silent: suppresses all alerts.
-        on_pending: called when a caller begins to wait for the end of a run.
+        command: how to invoke `osp` for these runs. Alerts quote it in their advice.
+        is_silent: suppresses the alerts, except that of `unknown_workflow`.
+        on_pending: `Execution` calls this when a caller begins to wait for the end of a run.
         on_wait: for tests: called with each run that is awaited without a timeout, and the future that ends the wait.
     """
 
@@ -92,8 +103,11 @@ class Alerts:
         self._series: dict[_Kind, _Series] = {}
         self._stack_logged_at: dict[_Kind, float] = {}
         self._logged: dict[str, None] = {}
+        """The keys of the alerts that are logged only once. Like `_awaited`, it is a dict used as an ordered set."""
         self._awaited: dict[str, None] = {}
+        """The ids of the runs whose result a caller in this process awaits."""
         self._failures: list[tuple[str, str, str, str, Cause]] = []
+        """The arguments of the `failed` calls that are waiting for `_GRACE_S` to pass."""
 
     def await_result(self, run_id: str) -> None:
         """Record that a caller in this process awaits a run's result, and so will see its failure."""
@@ -117,29 +131,31 @@ class Alerts:
 
     def _log_failure(self, run_id: str, workflow: str, error_type: str, message: str, cause: Cause) -> None:
         level = logging.INFO if run_id in self._awaited else logging.ERROR
-        why = with_items(_one_line(without_run_suffix(f"{error_type}: {message}", run_id)), cause.items)
-        kind = (level, workflow, error_type, cause.step, cause.error_type, cause.places)
-        is_new = kind not in self._stack_logged_at or monotonic_s() - self._stack_logged_at[kind] > _STACK_EVERY_S
-        if is_new:
-            self._stack_logged_at[kind] = monotonic_s()
+        reason = with_items(_one_line(without_run_suffix(f"{error_type}: {message}", run_id)), cause.items)
+        group_key = (level, workflow, error_type, cause.step, cause.error_type, cause.places)
+        needs_traceback = (
+            group_key not in self._stack_logged_at or monotonic_s() - self._stack_logged_at[group_key] > _STACK_EVERY_S
+        )
+        if needs_traceback:
+            self._stack_logged_at[group_key] = monotonic_s()
             _evict_oldest(self._stack_logged_at)
-        what = cause.error_type if cause.step is None else f"{cause.error_type} in step {cause.step!r}"
+        error_description = cause.error_type if cause.step is None else f"{cause.error_type} in step {cause.step!r}"
         self._log_or_count(
-            kind,
+            group_key,
             level,
             {"run_id": run_id, "workflow": workflow, "step": cause.step, "error_type": cause.error_type}
-            | ({} if is_new else {"repeats": 1}),
-            ("run %s of workflow %r failed: %s; see: %s logs %s", run_id, workflow, why, self.command, run_id),
+            | ({} if needs_traceback else {"repeats": 1}),
+            ("run %s of workflow %r failed: %s; see: %s logs %s", run_id, workflow, reason, self.command, run_id),
             (
                 "%s more runs of workflow %r failed with %s; see: %s list --status failed --workflow %s",
-                *(workflow, what, self.command, system.quote(workflow)),
+                *(workflow, error_description, self.command, system.quote(workflow)),
             ),
-            cause.error if is_new else None,
+            cause.error if needs_traceback else None,
         )
 
     def unfinished_cleanup(self, run_id: str, workflow: str, problem: str) -> None:
         """Log that a run ended `cancelled` without all of its cleanup."""
-        why = _one_line(without_run_suffix(problem, run_id))
+        reason = _one_line(without_run_suffix(problem, run_id))
         self._log_or_count(
             ("cleanup", workflow),
             logging.ERROR,
@@ -148,7 +164,7 @@ class Alerts:
                 "run %s of workflow %r was cancelled, but %s; see: %s logs %s",
                 run_id,
                 workflow,
-                why,
+                reason,
                 self.command,
                 run_id,
             ),
@@ -161,15 +177,19 @@ class Alerts:
     def failed_try(
         self, run_id: str, workflow: str, step: str | None, number: int, error: dict[str, Any], next_at: str
     ) -> None:
-        """Log each failure of a step or an attempt that will be retried; at INFO if the code asked for that."""
+        """Log a failure that will be retried: of a step, or of a whole attempt if `step` is None.
+
+        The level is INFO if the code has asked for the retry by raising `RetryLater`. These alerts are never
+        summarized.
+        """
         if not self.is_silent:
-            what = f"attempt {number}" if step is None else f"try {number} of step {step!r}"
-            why = _one_line(without_run_suffix(f"{error['type']}: {error['message']}", run_id))
-            why = with_items(why, items_in(error.get("details")))
+            subject = f"attempt {number}" if step is None else f"try {number} of step {step!r}"
+            reason = _one_line(without_run_suffix(f"{error['type']}: {error['message']}", run_id))
+            reason = with_items(reason, items_in(error.get("details")))
             _alert(
                 logging.INFO if error["type"] == "RetryLater" else logging.WARNING,
                 {"run_id": run_id, "workflow": workflow, "step": step, "error_type": error["type"]},
-                ("run %s of workflow %r: %s failed: %s; next try at %s", run_id, workflow, what, why, next_at),
+                ("run %s of workflow %r: %s failed: %s; next try at %s", run_id, workflow, subject, reason, next_at),
             )
 
     def needs_attention(self, run_id: str, request_id: str, prompt: str, workflow: str | None = None) -> None:
@@ -226,7 +246,10 @@ class Alerts:
         )
 
     def unknown_workflow(self, workflow: str, count: int, oldest: str, queue: str | None = None) -> None:
-        """Log that runs are waiting for a workflow that no live worker has, or for its queue."""
+        """Log that runs are waiting for a workflow that no live worker has, or for a queue that none serves.
+
+        `oldest` is the id of the oldest of these runs.
+        """
         runs = f"run {oldest} is waiting" if count == 1 else f"{count:,} runs are waiting, the oldest is {oldest}"
         if queue is None:
             problem, options = f"has workflow {workflow!r}", ""
@@ -237,40 +260,53 @@ class Alerts:
 
     def _log_or_count(
         self,
-        kind: _Kind,
+        group_key: _Kind,
         level: int,
-        about: dict[str, Any],
+        attributes: dict[str, Any],
         line: _Line,
         summary: _Line,
         error: BaseException | None = None,
     ) -> None:
-        """Log a line, or count it for a summary, whose first argument will be the count."""
+        """Log an alert, or only count it if its series has already logged enough.
+
+        Args:
+            group_key: identifies the series.
+            level: the log level.
+            attributes: added to the log record.
+            line: the template and arguments of the alert.
+            summary: those of the series' summary, without the count that is its first argument.
+            error: the exception to attach. An alert that has one is always logged.
+        """
         if self.is_silent:
             return
-        shared = {name: value for name, value in about.items() if name != "run_id" and value in kind}
-        series = self._series.setdefault(kind, _Series(level, shared, summary))
+        # A summary stands for many runs, so it keeps only the attributes whose values are part of the group key.
+        shared_attributes = {
+            name: value for name, value in attributes.items() if name != "run_id" and value in group_key
+        }
+        series = self._series.setdefault(group_key, _Series(level, shared_attributes, summary))
         if series.written < _LOGGED_INDIVIDUALLY or error is not None:
             series.written += 1
-            _alert(level, about, line, error)
+            _alert(level, attributes, line, error)
         else:
             series.suppressed += 1
         if series.timer is None:
-            series.timer = asyncio.get_running_loop().call_later(series.pause_s, self._on_timer, kind)
+            series.timer = asyncio.get_running_loop().call_later(series.pause_s, self._on_timer, group_key)
 
-    def _on_timer(self, kind: _Kind) -> None:
-        series = self._series[kind]
+    def _on_timer(self, group_key: _Kind) -> None:
+        """Log the summary of a series and double its interval, or end the series if it has counted nothing."""
+        series = self._series[group_key]
         series.timer = None
         if not series.suppressed:
-            del self._series[kind]
+            del self._series[group_key]
             return
         self._log_summary(series)
         series.pause_s = min(2 * series.pause_s, _MAX_PAUSE_S)
-        series.timer = asyncio.get_running_loop().call_later(series.pause_s, self._on_timer, kind)
+        series.timer = asyncio.get_running_loop().call_later(series.pause_s, self._on_timer, group_key)
 
     def _log_summary(self, series: _Series) -> None:
         template, *args = series.summary
-        about = {**series.about, "repeats": series.suppressed}
-        _alert(series.level, about, (template, f"{series.suppressed:,}", *args))
+        attributes = {**series.about, "repeats": series.suppressed}
+        _alert(series.level, attributes, (template, f"{series.suppressed:,}", *args))
         series.suppressed = 0
 
     def close(self) -> None:
@@ -284,30 +320,35 @@ class Alerts:
         self._series.clear()
 
 
-def _alert(level: int, about: dict[str, Any], line: _Line, error: BaseException | None = None) -> None:
-    log_redacted(level, line[0], line[1:], {**about, "is_alert": True}, error)
+def _alert(level: int, attributes: dict[str, Any], line: _Line, error: BaseException | None = None) -> None:
+    log_redacted(level, line[0], line[1:], {**attributes, "is_alert": True}, error)
 
 
 def log_redacted(
-    level: int, template: str, args: tuple[Any, ...], about: dict[str, Any], error: BaseException | None
+    level: int, template: str, args: tuple[Any, ...], attributes: dict[str, Any], error: BaseException | None
 ) -> None:
-    """Log a record with an exception that is redacted. Formatting adds lines of source, so those are redacted too."""
+    """Log a record with extra attributes, and redact the traceback of `error`.
+
+    The caller has redacted the exception itself. Formatting adds lines of source code, which may have secrets too.
+    """
     if _log.isEnabledFor(level):
         file, line, function, _ = _log.findCaller()
         exc_info = None if error is None else (type(error), error, error.__traceback__)
         record = _log.makeRecord(_log.name, level, file, line, template, args, exc_info, function)
-        vars(record).update(about)  # as `extra` it would clash with the attributes that a record factory has set
+        # Passing these as `extra` would raise if a record factory has already set an attribute of the same name.
+        vars(record).update(attributes)
         if exc_info is not None:
             record.exc_text = redact_text(logging.Formatter().formatException(exc_info), fully=True)
         _log.handle(record)
 
 
-def _evict_oldest(known: dict[Any, Any]) -> None:
+def _evict_oldest(entries: dict[Any, Any]) -> None:
     """Evict the oldest entry if there are too many."""
-    if len(known) > _MAX_REMEMBERED:
-        del known[next(iter(known))]
+    if len(entries) > _MAX_REMEMBERED:
+        del entries[next(iter(entries))]
 
 
-def _one_line(text: str, most: int = _MAX_CHARACTERS) -> str:
+def _one_line(text: str, max_characters: int = _MAX_CHARACTERS) -> str:
+    """Return a text redacted, on one line, with invisible characters escaped, and truncated."""
     line = escape_invisible(" ".join(redact_text(text, fully=True).split()))
-    return line if len(line) <= most else f"{line[: most - 1]}…"
+    return line if len(line) <= max_characters else f"{line[: max_characters - 1]}…"

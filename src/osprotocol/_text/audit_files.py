@@ -1,4 +1,8 @@
-"""The audit export as a file: NDJSON for programs, CSV for spreadsheets."""
+"""Writes the audit export: NDJSON for programs, or CSV for spreadsheets.
+
+Each `Decision` is a request with its votes. Its texts come from users, and a spreadsheet executes a cell that begins
+with a character such as "=" as a formula (CSV injection). Most of this module prevents that.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +28,7 @@ COLUMNS: Final = (
 _BYTE_ORDER_MARK: Final = "\ufeff"
 """Without it, Excel does not read the file as UTF-8."""
 _CELL_UNITS: Final = 32_000
-"""A cell of Excel holds 32,767 UTF-16 units."""
+"""Cells are truncated to this many UTF-16 code units. A cell of Excel holds 32,767."""
 _TRUNCATION_NOTE: Final = " … [cut; the NDJSON export has all of it]"
 _FORMULA_SIGNS: Final = "=+\\-@\uff1d\uff0b\uff0d\uff20\ufe66\ufe62\ufe63\ufe6b\u2212"
 """The characters that begin a formula, including their full-width and small forms."""
@@ -45,6 +49,7 @@ def read_bound(text: str, option: str, zone: tzinfo | None, *, is_end: bool = Fa
     """
     try:
         moment = datetime.fromisoformat(text.strip().upper())
+        # If the text is only a date, use its midnight, or the following midnight for the end.
         with suppress(ValueError):
             moment = datetime.combine(date.fromisoformat(text.strip()) + timedelta(days=is_end), time())
         if moment.tzinfo is None and zone is not None:
@@ -78,9 +83,11 @@ class _CsvWriter:
 
     def __init__(self, delimiter: str, zone: tzinfo | None) -> None:
         self._delimiter, self._zone = delimiter, zone
-        others = "".join(one for one in DELIMITERS if one != delimiter)
-        self._in_text = re.compile(rf'(?:\A|[{others}\n\t])(?=(?:[^\S\n\t]|")*+[{_FORMULA_SIGNS}])')
-        self._in_json = re.compile(rf"([{others}]\s*+)([{_FORMULA_SIGNS}])")
+        other_delimiters = "".join(candidate for candidate in DELIMITERS if candidate != delimiter)
+        self._in_text = re.compile(rf'(?:\A|[{other_delimiters}\n\t])(?=(?:[^\S\n\t]|")*+[{_FORMULA_SIGNS}])')
+        """Matches each place in a text where a cell could begin with a formula, possibly after spaces or quotes."""
+        self._in_json = re.compile(rf"([{other_delimiters}]\s*+)([{_FORMULA_SIGNS}])")
+        """Matches the other delimiter (group 1) and a formula character after it (group 2), in a JSON string."""
 
     def line(self, cells: Iterable[str]) -> str:
         text = io.StringIO()
@@ -88,7 +95,8 @@ class _CsvWriter:
         return text.getvalue()
 
     def rows(self, decision: Decision) -> Iterator[list[str]]:
-        request = {
+        """Yield a row for each vote, repeating the request's cells; one row if the request has no votes."""
+        request_cells = {
             "time": self._text(decision.at),
             "request": self._text(decision.request_id),
             "run": self._text(decision.run_id),
@@ -96,11 +104,11 @@ class _CsvWriter:
             "approvers": self._text(", ".join(decision.approvers)),
         }
         for name in ("workflow", "kind", "question", "status", "approved", "asked_at", "digest", "deleted"):
-            request[name] = self._text(getattr(decision, name))
+            request_cells[name] = self._text(getattr(decision, name))
         for name in ("payload_asked", "payload_decided", "answer"):
-            request[name] = self._value(getattr(decision, name))
-        for vote in [self._vote(one) for one in decision.votes] or [{}]:
-            cells = request | vote
+            request_cells[name] = self._value(getattr(decision, name))
+        for vote_cells in [self._vote(vote) for vote in decision.votes] or [{}]:
+            cells = request_cells | vote_cells
             yield [cells.get(name, "") for name in COLUMNS]
 
     def _vote(self, vote: DecisionVote) -> dict[str, str]:
@@ -119,22 +127,24 @@ class _CsvWriter:
         if value is None or isinstance(value, bool):
             return {None: "", True: "yes", False: "no"}[value]
         text = mark_invisible(str(value).replace("\r\n", "\n"))
-        guarded = self._in_text.sub(r"\g<0>'", text)
-        return _truncate(f"'{guarded}" if guarded.startswith(("\t", "\n")) else guarded)
+        escaped = self._in_text.sub(r"\g<0>'", text)
+        return _truncate(f"'{escaped}" if escaped.startswith(("\t", "\n")) else escaped)
 
     def _value(self, value: Any) -> str:
         """Return a JSON cell. Formula characters in its strings become JSON escapes, so the value stays the same."""
         if value is None:
             return ""
 
-        def guarded(string: re.Match[str]) -> str:
-            return self._in_json.sub(lambda found: f"{found[1]}\\u{ord(found[2]):04x}", string[0])
+        def escape_formulas(string: re.Match[str]) -> str:
+            return self._in_json.sub(lambda match: f"{match[1]}\\u{ord(match[2]):04x}", string[0])
 
-        text = _JSON_STRING.sub(guarded, _json(value))
+        text = _JSON_STRING.sub(escape_formulas, _json(value))
+        # Of all JSON values, only a negative number begins with a formula character.
         return _truncate(f"'{text}" if text.startswith("-") else text)
 
 
 def _json(value: Any) -> str:
+    """Return a value as JSON in which only the invisible characters are escaped."""
     return replace_invisible(json.dumps(value, ensure_ascii=False), lambda character: json.dumps(character)[1:-1])
 
 

@@ -1,4 +1,9 @@
-"""An approver's edits to a payload: each field with its old and new value, for headings, messages and logs."""
+"""Describes an approver's edits to a payload, as a list of fields with their old and new values.
+
+Headings, notifications and logs show these, for example as ``Amount: 500 → 95000``. The differences are found in the
+real values, but their texts are taken from redacted copies, so a changed secret is named without being shown. A *path*
+is the keys and indexes that lead to a part of a JSON value.
+"""
 
 from __future__ import annotations
 
@@ -22,6 +27,7 @@ from osprotocol.protocol.request import Request
 _ABSENT: Final = object()
 _VALUE_CHARACTERS: Final = 60
 _CONTEXT_CHARACTERS: Final = 15
+"""How many characters before the first difference are kept when texts are truncated."""
 
 Path = tuple[str | int, ...]
 
@@ -40,7 +46,7 @@ class FieldChange(NamedTuple):
 
 
 def changes_of(request: Request) -> list[FieldChange]:
-    """Return how a request's payload differs from the original that the run submitted."""
+    """Return how a request's payload differs from the original that the run submitted; empty if it was not edited."""
     return (
         []
         if request.original is None
@@ -50,17 +56,28 @@ def changes_of(request: Request) -> list[FieldChange]:
 
 def changes_between(before: Any, after: Any, schema: Mapping[str, Any] | None) -> list[FieldChange]:
     """Return the fields in which two JSON values differ, amounts first. A changed secret is named, not shown."""
-    old, new = (redact(value, fully=True, schema=schema) for value in (before, after))
-    found = []
+    redacted_before, redacted_after = (redact(value, fully=True, schema=schema) for value in (before, after))
+    changes = []
     for old_path, new_path in _differences(before, after, (), ()):
-        texts = _truncate(_text_at(old, old_path, schema), _text_at(new, new_path, schema))
+        texts = _truncate(_text_at(redacted_before, old_path, schema), _text_at(redacted_after, new_path, schema))
         path = new_path or old_path or ()
-        found.append(FieldChange(_name(path), *texts, adds_null=old_path is None and _is_null_at(new, path)))
-    return sorted(found, key=lambda change: not is_amount(change.field))
+        changes.append(
+            FieldChange(_name(path), *texts, adds_null=old_path is None and _is_null_at(redacted_after, path))
+        )
+    return sorted(changes, key=lambda change: not is_amount(change.field))
 
 
-def conversions_between(approved: Any, read: Any, schema: Mapping[str, Any]) -> list[FieldChange]:
-    """Return how loading into its type changed an approved value, except in notation or as approvers were warned."""
+def conversions_between(approved: Any, loaded: Any, schema: Mapping[str, Any]) -> list[FieldChange]:
+    """Return the unexpected changes that loading an approved value into its Python type has made.
+
+    A validator may change a value after people have approved it. These changes are expected, and left out: another
+    notation of the same number or time, a field shown as computed after approval, and an absent field that became null.
+
+    Args:
+        approved: the JSON value that was approved.
+        loaded: the same value after it was loaded and serialized again.
+        schema: the JSON Schema of the type.
+    """
 
     def is_expected(change: FieldChange) -> bool:
         for parse in (Decimal, datetime.fromisoformat):
@@ -68,7 +85,7 @@ def conversions_between(approved: Any, read: Any, schema: Mapping[str, Any]) -> 
                 return parse(change.old) == parse(change.new)
         return change.old == PENDING or change.adds_null
 
-    changes = changes_between(_normalized(approved, schema, ()), _normalized(read, schema, ()), schema)
+    changes = changes_between(_normalized(approved, schema, ()), _normalized(loaded, schema, ()), schema)
     return [change for change in changes if not is_expected(change)]
 
 
@@ -76,18 +93,19 @@ def _normalized(value: Any, schema: Mapping[str, Any], path: Path) -> Any:
     """Return a value with its sets sorted and each field under its name in the schema."""
     if not isinstance(value, dict | list):
         return value
-    branches = branches_at(schema, path)
+    # The schemas that may apply to this part: several for a union.
+    schema_branches = branches_at(schema, path)
     if isinstance(value, list):
         items = [_normalized(item, schema, (*path, index)) for index, item in enumerate(value)]
-        return sorted(items, key=canonical) if any(one.get("uniqueItems") for one in branches) else items
-    names = {other: name for one in branches for other, name in one.get(OTHER_NAMES, {}).items()}
-    return {names.get(key, key): _normalized(part, schema, (*path, key)) for key, part in value.items()}
+        return sorted(items, key=canonical) if any(branch.get("uniqueItems") for branch in schema_branches) else items
+    name_by_alias = {alias: name for branch in schema_branches for alias, name in branch.get(OTHER_NAMES, {}).items()}
+    return {name_by_alias.get(key, key): _normalized(part, schema, (*path, key)) for key, part in value.items()}
 
 
-def summary(changes: Sequence[FieldChange], most: int = 3) -> str:
+def summary(changes: Sequence[FieldChange], limit: int = 3) -> str:
     """Return changes in one line: ``Amount: 500 → 95000; Payee: Acme → Apex``."""
-    more = [f"and {len(changes) - most} more"] if len(changes) > most else []
-    return "; ".join([*map(str, changes[:most]), *more])
+    more = [f"and {len(changes) - limit} more"] if len(changes) > limit else []
+    return "; ".join([*map(str, changes[:limit]), *more])
 
 
 def _differences(before: Any, after: Any, old_path: Path, new_path: Path) -> Iterator[tuple[Path | None, Path | None]]:
@@ -100,14 +118,19 @@ def _differences(before: Any, after: Any, old_path: Path, new_path: Path) -> Ite
                 before.get(key, _ABSENT), after.get(key, _ABSENT), (*old_path, key), (*new_path, key)
             )
     elif isinstance(before, list) and isinstance(after, list):
-        for old, new in paired_items(before, after):
-            first, second = _ABSENT if old is None else before[old], _ABSENT if new is None else after[new]
-            yield from _differences(first, second, (*old_path, old or 0), (*new_path, new or 0))
+        for old_index, new_index in paired_items(before, after):
+            old_item, new_item = (
+                _ABSENT if old_index is None else before[old_index],
+                _ABSENT if new_index is None else after[new_index],
+            )
+            # If an index is None, that side's path is not used, so 0 is only a filler.
+            yield from _differences(old_item, new_item, (*old_path, old_index or 0), (*new_path, new_index or 0))
     elif canonical(before) != canonical(after):
         yield old_path, new_path
 
 
 def _name(path: Path) -> str:
+    """Return a path as a label for people: ``("items", 0, "unit_price")`` becomes ``Items 1, Unit price``."""
     name = ""
     for part in path:
         if isinstance(part, int):
@@ -127,24 +150,25 @@ def _is_null_at(redacted: Any, path: Path) -> bool:
 
 
 def _text_at(value: Any, path: Path | None, schema: Mapping[str, Any] | None) -> str:
-    """Return a part of a redacted value as text."""
+    """Return the text for a part of a redacted value. `path` is None if the value lacks that part."""
     if path is None:
         return "(not set)"
-    holder = None
+    parent = None
     for part in path:
         if not isinstance(value, dict | list) or (isinstance(value, dict) and part not in value):
             return MASK  # it is inside a secret
-        holder, value = value, value[part]  # type: ignore[index]
+        parent, value = value, value[part]  # type: ignore[index]
     name = str(path[-1]) if path else ""
-    if isinstance(holder, dict) and (money := amounts_in(holder, None).get(name)):
+    if isinstance(parent, dict) and (money := amounts_in(parent, None).get(name)):
         return money
     value = with_documents_described(value)
     if value is None or isinstance(value, bool):
         return "(none)" if value is None else "Yes" if value else "No"
     if number := number_text(name, value, None):
         return number
-    if isinstance(value, str) and any(DECIMAL in one for one in branches_at(schema or {}, path)):
+    if isinstance(value, str) and any(DECIMAL in branch for branch in branches_at(schema or {}, path)):
         value = unambiguous(value)
+    # An empty string, or one with unusual whitespace, is shown as JSON so that the difference is visible.
     is_plain = isinstance(value, str) and value == " ".join(value.split()) != ""
     return value if is_plain else encode(value)
 
@@ -153,8 +177,8 @@ def _truncate(old: str, new: str) -> tuple[str, str]:
     """Truncate two texts so that their first difference stays visible."""
     start = 0
     if max(len(old), len(new)) > _VALUE_CHARACTERS:
-        differing = (at for at, pair in enumerate(zip(old, new, strict=False)) if pair[0] != pair[1])
-        start = max(0, next(differing, min(len(old), len(new))) - _CONTEXT_CHARACTERS)
+        differing_indexes = (index for index, pair in enumerate(zip(old, new, strict=False)) if pair[0] != pair[1])
+        start = max(0, next(differing_indexes, min(len(old), len(new))) - _CONTEXT_CHARACTERS)
     end = start + _VALUE_CHARACTERS
     old, new = (f"{'…' if start else ''}{text[start:end]}{'…' if text[end:] else ''}" for text in (old, new))
     return old, new

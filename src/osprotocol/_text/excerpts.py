@@ -1,4 +1,8 @@
-"""One-line excerpts of arguments, and the wording of a failed item. Pure. Callers redact the values first."""
+"""Builds one-line excerpts of a call's arguments, and the text that names a failed item. Pure.
+
+An *item* is one element of a fan-out such as `ctx.map`. When it fails, a text like ``item [27]: path=part27.csv`` is
+stored with the error, so that people can see which input was at fault. Callers must redact the values first.
+"""
 
 from __future__ import annotations
 
@@ -11,54 +15,55 @@ from osprotocol._values.json import encode
 
 EXCERPT_CHARACTERS: Final = 120
 VALUE_CHARACTERS: Final = 48
-"""The share of one value in an excerpt that has several."""
+"""The most characters of one value in an excerpt that has several. A single value gets twice as many."""
 _ITEMS: Final = "items"
 """The field in the ``details`` of a stored error that names the failed items."""
 
 
 def leaves(value: Any, path: str = "") -> Iterator[tuple[str, str]]:
-    """Yield each text, number and truth value, with the names that lead to it. Items have their list's name."""
+    """Yield the dotted path and text of each string, number and boolean. List items have the path of their list."""
     if isinstance(value, dict):
-        for name, one in value.items():
-            yield from leaves(one, f"{path}.{name}" if path else name)
+        for name, child in value.items():
+            yield from leaves(child, f"{path}.{name}" if path else name)
     elif isinstance(value, list):
-        for one in value:
-            yield from leaves(one, path)
+        for child in value:
+            yield from leaves(child, path)
     elif value is not None:
         yield path, value if isinstance(value, str) else encode(value)
 
 
-def cut(text: str, most: int) -> str:
-    """Return the beginning of a text in one line of at most `most` characters."""
+def cut(text: str, max_characters: int) -> str:
+    """Return a text on one line, truncated with an ellipsis if it is longer than `max_characters`."""
     line = " ".join(text.replace("\x00", "␀").split())
-    return line if len(line) <= most else f"{line[: most - 1]}…"
+    return line if len(line) <= max_characters else f"{line[: max_characters - 1]}…"
 
 
 def arguments_text(arguments: Mapping[str, Any]) -> str:
     """Return the arguments of a call in one short line, such as ``path=part27.csv, size=3``."""
     pairs = list(islice(leaves(dict(arguments)), EXCERPT_CHARACTERS))
-    share = VALUE_CHARACTERS if len(pairs) > 1 else 2 * VALUE_CHARACTERS
+    max_value_characters = VALUE_CHARACTERS if len(pairs) > 1 else 2 * VALUE_CHARACTERS
     parts: list[str] = []
     previous_path = None
     for path, value in pairs:
         name = path.rpartition(".")[2]
-        needs_name = path != previous_path and not name.isdigit()  # a built-in's arguments have only numbers
+        # The items of a list share one name. The arguments of a built-in function have numbers instead of names.
+        needs_name = path != previous_path and not name.isdigit()
         label = f"{cut(name, VALUE_CHARACTERS)}=" if needs_name else ""
-        parts.append(label + _cut_value(value, share))
+        parts.append(label + _cut_value(value, max_value_characters))
         previous_path = path
         if len(", ".join(parts)) > EXCERPT_CHARACTERS and len(parts) > 1:
-            parts[-1] = "…"  # a part that is cut again would lose its file name
+            parts[-1] = "…"  # drop it whole, because truncating it again would lose a file name
             break
     return escape_invisible(", ".join(parts))
 
 
-def _cut_value(text: str, most: int) -> str:
+def _cut_value(text: str, max_characters: int) -> str:
     """Shorten a value. A single line loses its middle, because paths and URLs differ at their ends."""
-    has_lost_end = text.endswith("…")
-    if len(text) <= most or has_lost_end or "\n" in text:
-        return cut(text, most)
-    head = most // 6
-    return cut(f"{text[:head]}…{text[head + 1 - most :]}", most)
+    is_already_truncated = text.endswith("…")
+    if len(text) <= max_characters or is_already_truncated or "\n" in text:
+        return cut(text, max_characters)
+    head_length = max_characters // 6
+    return cut(f"{text[:head_length]}…{text[head_length + 1 - max_characters :]}", max_characters)
 
 
 def item_text(indexes: Sequence[int], arguments: Mapping[str, Any]) -> str:
@@ -80,7 +85,7 @@ def items_in(details: Any) -> list[str]:
 
 
 def with_items(text: str, items: Sequence[str]) -> str:
-    """Return a line of a log, followed by the first failed item that it is about."""
+    """Return a log line with the first failed item appended in parentheses, if there is one."""
     if not items:
         return text
     return f"{text} ({items[0]}{', and others' if len(items) > 1 else ''})"

@@ -1,4 +1,9 @@
-"""Describe a JSON value for people: field names, money, and the key facts in one line. Pure."""
+"""Describes a JSON value for people: readable field names, amounts of money, and a few key facts. Pure.
+
+A *fact* is a field's name and a short text, such as ``("Amount", "1,249.00 EUR")``. Lists of requests show the first
+facts of each payload. Money is guessed from field names; a wrong guess changes only how a value is shown. `mark` is the
+reader's decimal mark (see `numbers.py`).
+"""
 
 from __future__ import annotations
 
@@ -17,8 +22,9 @@ MAX_FACTS: Final = 4
 _FACT_CHARACTERS: Final = 60
 _MAX_LIST_ITEMS: Final = 3
 _SCANNED_CHARACTERS: Final = 8_192
-"""How many characters of a text are scanned for tokens before it is truncated."""
+"""How many characters of a text are scanned for secrets before it is truncated."""
 _CAMEL: Final = re.compile(r"(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])")
+"""Matches between the words of a name in camel case."""
 _CURRENCIES: Final = ("currency", "currency code")
 _CURRENCY: Final = re.compile(r"[A-Z]{3}")
 """Upper case only: services that count in cents write ``eur``, and their amounts are left unformatted."""
@@ -26,6 +32,7 @@ _AMOUNTS: Final = ("amount", "price")
 _DECIMALS: Final = (*_AMOUNTS, "balance", "cost", "fee", "quantity", "rate", "subtotal", "sum", "tax", "total")
 """If a field's name ends in one of these, a string of digits in it is a Decimal, not a version or an id."""
 _NUMBER: Final = re.compile(r"(-?)(0|[1-9][0-9]{0,29})(?:\.([0-9]+))?")
+"""A number without an exponent. The groups are the sign, the whole part and the decimals."""
 _ANY_NUMBER: Final = re.compile(r"-?[0-9]{1,30}(\.[0-9]+)?([eE][+-]?[0-9]{1,2})?")
 _THOUSANDS: Final = re.compile(r"(?<=[0-9])(?=(?:[0-9]{3})+\Z)")
 
@@ -40,7 +47,7 @@ def humanized(name: str) -> str:
 
 
 def is_amount(name: str) -> bool:
-    """Return whether a field's name indicates money."""
+    """Return whether the last word of a field's name is "amount" or "price", as in ``unitPrice``."""
     return humanized(name).lower().rpartition(" ")[2] in _AMOUNTS
 
 
@@ -53,59 +60,69 @@ def number_text(name: str, value: Any, mark: Mark) -> str:
 
 
 def amounts_in(value: Mapping[str, Any], mark: Mark = ".") -> dict[str, str]:
-    """Return, by key, the amounts of an object that also has their currency, formatted like ``1,249.00 EUR``.
+    """Return the formatted amounts of an object by key; empty unless it has an amount and exactly one currency.
 
-    The currency's key maps to "", because each amount includes it. `mark` is the reader's decimal mark.
+    ``{"amount": 1249.5, "currency": "EUR"}`` becomes ``{"amount": "1,249.50 EUR", "currency": ""}``. The currency's
+    text is empty because each amount includes it.
     """
-    named = {key: humanized(key).lower() for key in value}
-    currencies = [key for key, name in named.items() if name in _CURRENCIES]
-    if len(currencies) != 1 or not isinstance(code := value[currencies[0]], str) or not _CURRENCY.fullmatch(code):
+    words_by_key = {key: humanized(key).lower() for key in value}
+    currency_keys = [key for key, name in words_by_key.items() if name in _CURRENCIES]
+    if len(currency_keys) != 1 or not isinstance(code := value[currency_keys[0]], str) or not _CURRENCY.fullmatch(code):
         return {}
     amounts = {
         key: f"{shown_to(mark, text)} {code}" for key in value if is_amount(key) and (text := _grouped(value[key]))
     }
-    return {**amounts, currencies[0]: ""} if amounts else {}
+    return {**amounts, currency_keys[0]: ""} if amounts else {}
 
 
 def _grouped(value: Any) -> str:
     """Format a number exactly, with separators and at least two decimals if it has any; "" for anything else."""
     if isinstance(value, bool) or not isinstance(value, int | float | str):
         return ""
-    found = _NUMBER.fullmatch(value if isinstance(value, str) else encode(value))
-    if found is None:
+    match = _NUMBER.fullmatch(value if isinstance(value, str) else encode(value))
+    if match is None:
         return ""
-    sign, whole, decimals = found.groups()
+    sign, whole, decimals = match.groups()
     return f"{sign}{_THOUSANDS.sub(',', whole)}{'' if decimals is None else f'.{decimals:0<2}'}"
 
 
 def totals_of(values: Sequence[Any], mark: Mark) -> list[tuple[str, int]]:
-    """Return the exact sum of the field ``amount`` for each currency, with the number of values in each sum."""
-    amounts: dict[str, list[Decimal]] = {}
+    """Sum the field ``amount`` exactly for each currency, and return pairs such as ``("1,500 EUR", 3)``.
+
+    The second item is the number of values in the sum. Values without a numeric amount are skipped.
+    """
+    amounts_by_currency: dict[str, list[Decimal]] = {}
     for value in values:
         fields = {humanized(key).lower(): part for key, part in value.items()} if isinstance(value, dict) else {}
         currency = " ".join(_text(fields[name], name, mark) for name in _CURRENCIES if name in fields)
         amount = fields.get("amount")
         if _ANY_NUMBER.fullmatch(text := amount if isinstance(amount, str) else encode(amount)):
-            amounts.setdefault(currency, []).append(Decimal(text))
+            amounts_by_currency.setdefault(currency, []).append(Decimal(text))
     with localcontext(prec=MAX_PREC):
-        sums = {currency: shown_to(mark, f"{sum(parts):,f}") for currency, parts in amounts.items()}
-    return [(f"{total} {currency}".rstrip(), len(amounts[currency])) for currency, total in sums.items()]
+        total_by_currency = {
+            currency: shown_to(mark, f"{sum(parts):,f}") for currency, parts in amounts_by_currency.items()
+        }
+    return [
+        (f"{total} {currency}".rstrip(), len(amounts_by_currency[currency]))
+        for currency, total in total_by_currency.items()
+    ]
 
 
-def facts_in(value: Any, said: str = "", mark: Mark = ".") -> list[tuple[str, str]]:
-    """Return the first facts of a value as (name, text) pairs, for one line in a list.
+def facts_in(value: Any, nearby_text: str = "", mark: Mark = ".") -> list[tuple[str, str]]:
+    """Return the first facts of a value as (name, text) pairs, leaving out secrets and lists of objects or lists.
 
     Args:
         value: a JSON value.
-        said: the text shown beside the facts. Facts that it contains are omitted, as are secrets and large values.
+        nearby_text: the text shown beside the facts. Facts that it already contains are left out too.
         mark: the reader's decimal mark.
     """
-    facts = ((humanized(name), text) for name, text in _leaves(value, mark) if text and not _is_in(text, said))
+    facts = ((humanized(name), text) for name, text in _leaves(value, mark) if text and not _is_in(text, nearby_text))
     return list(islice(facts, MAX_FACTS))
 
 
-def _is_in(text: str, said: str) -> bool:
-    return re.search(rf"(?<!\w){re.escape(text)}(?!\w)", said) is not None
+def _is_in(text: str, nearby_text: str) -> bool:
+    """Return whether `text` occurs in `nearby_text` as whole words."""
+    return re.search(rf"(?<!\w){re.escape(text)}(?!\w)", nearby_text) is not None
 
 
 def _leaves(value: Any, mark: Mark, name: str = "") -> Iterator[tuple[str, str]]:
@@ -120,14 +137,15 @@ def _leaves(value: Any, mark: Mark, name: str = "") -> Iterator[tuple[str, str]]
             elif not is_secret_field(key, child):
                 yield from _leaves(child, mark, key)
     elif isinstance(value, list):
-        if not any(isinstance(one, dict | list) for one in value):
+        if not any(isinstance(item, dict | list) for item in value):
             more = f" and {len(value) - _MAX_LIST_ITEMS} more" if len(value) > _MAX_LIST_ITEMS else ""
-            yield name, ", ".join(_text(one, name, mark) for one in value[:_MAX_LIST_ITEMS]) + more
+            yield name, ", ".join(_text(item, name, mark) for item in value[:_MAX_LIST_ITEMS]) + more
     else:
         yield name, _text(value, name, mark)
 
 
 def _text(value: Any, name: str, mark: Mark) -> str:
+    """Return the short, redacted text of a value; "" for None and False, which are not worth showing."""
     if number := number_text(name, value, mark):
         return number[:_FACT_CHARACTERS]
     if isinstance(value, str):

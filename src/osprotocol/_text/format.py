@@ -1,4 +1,7 @@
-"""Formats durations, counts and lists. Pure; the console's `times.js` formats times the same way."""
+"""Formats durations, counts and lists for people. Pure.
+
+The console's `times.js` formats times in the browser by the same rules, so change both together.
+"""
 
 from __future__ import annotations
 
@@ -7,22 +10,24 @@ from datetime import datetime, timedelta
 from typing import Final
 
 UNITS: Final = (("d", 86_400), ("h", 3_600), ("min", 60), ("s", 1))
+"""The name and the length in seconds of each unit, the largest first."""
 NEARLY: Final = 0.04
 """Rounding tolerance, as a fraction of a unit: a deadline just under three days away is "in 3 d"."""
 
 
 def duration_parts(milliseconds: float) -> Sequence[tuple[str, str]]:
     """Return the two largest units of a duration as (number, unit): 420 ms, 2.4 s, or 3 h and 20 min."""
+    # Each bound is where rounding would produce "1000 ms" or "10.0 s".
     if milliseconds < 999.5:
         return [(str(max(0, round(milliseconds))), "ms")]
     if milliseconds < 9_950:
         return [(f"{milliseconds / 1_000:.1f}", "s")]
-    left = round(milliseconds / 1_000)
+    remaining_s = round(milliseconds / 1_000)
     parts: list[tuple[int, str]] = []
-    for name, size in UNITS:
-        if left >= size or parts:
-            parts.append((left // size, name))
-            left %= size
+    for name, unit_s in UNITS:
+        if remaining_s >= unit_s or parts:
+            parts.append((remaining_s // unit_s, name))
+            remaining_s %= unit_s
     return [(str(number), name) for number, name in parts[:2] if number]
 
 
@@ -35,10 +40,10 @@ def duration(length: timedelta | int | float | None) -> str:
 
 
 def rough(length: timedelta, nearly: float = 0.0) -> str:
-    """Format a duration in its largest unit, such as ``3 h``. Rounds down, with the tolerance `nearly`."""
+    """Format a duration in its largest unit, such as ``3 h``, rounded down. See `NEARLY` for the tolerance."""
     seconds = max(0.0, length.total_seconds())
-    for name, size in UNITS:
-        number = int(seconds / size + nearly)
+    for name, unit_s in UNITS:
+        number = int(seconds / unit_s + nearly)
         if number:
             return f"{number} {name}"
     return "0 s"
@@ -54,9 +59,9 @@ def ago(moment: datetime | None, now: datetime) -> str:
     return f"in {rough(-length, NEARLY)}" if length < timedelta(0) else f"{rough(length)} ago"
 
 
-def count(number: int, one: str, many: str | None = None) -> str:
+def count(number: int, singular: str, plural: str | None = None) -> str:
     """Format a number with its noun: ``1 run``, ``1,204 runs``."""
-    return f"{number:,} {one if number == 1 else many or one + 's'}"
+    return f"{number:,} {singular if number == 1 else plural or singular + 's'}"
 
 
 def listed(names: list[str] | tuple[str, ...], most: int = 3) -> str:
@@ -69,6 +74,6 @@ def listed(names: list[str] | tuple[str, ...], most: int = 3) -> str:
 
 
 def share(part: int, whole: int) -> str:
-    """Format a percentage, which is never rounded to 0 or 100."""
+    """Format a percentage. It is 0% or 100% only if that is exact, and 0% if `whole` is 0."""
     percent = 100 * part / whole if whole else 0
     return f"{min(99, max(1, round(percent))) if 0 < part < whole else round(percent)}%"

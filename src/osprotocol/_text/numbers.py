@@ -1,6 +1,8 @@
-"""Parse numbers as people type them, and format them so that no reader mistakes a decimal mark for grouping. Pure.
+"""Parses numbers as people type them, and formats them so that no reader mistakes a decimal mark for grouping. Pure.
 
-Only one form is ambiguous: up to three digits, a point or a comma, and exactly three digits, as in ``1.250``.
+The *decimal mark* is a point or a comma, depending on the locale, and the other character groups thousands. Only one
+form is ambiguous: up to three digits, a point or a comma, and exactly three digits, as in ``1.250``. Such input is
+accepted only if the person's mark settles it, and such output is rewritten by `unambiguous`.
 """
 
 from __future__ import annotations
@@ -30,12 +32,16 @@ _SIGNS: Final = str.maketrans(
         "\uff0e": ".",
     }
 )
+"""Maps Unicode variants of signs and marks to ASCII, and apostrophes that group digits to spaces."""
 _ARABIC_MARK: Final = "\u066b"
 _PARTS: Final = re.compile(r"(?:([+-]) ?)?([0-9., \u066b]+)([eE][+-]?[0-9]{1,3})?")
+"""The groups are the sign, the body and the exponent; see `_Typed`."""
 _AMBIGUOUS: Final = re.compile(r"([+-]?[1-9][0-9]{0,2})([.,])([0-9]{3})")
+"""The groups are the part before the point or comma, that character, and the three digits after it."""
 _GROUPED: Final = re.compile(r"[0-9]*|[1-9][0-9]{0,2}(?:_[0-9]{3})+|[1-9][0-9]?(?:_[0-9]{2})+_[0-9]{3}")
-"""No grouping, thousands, or lakhs and crores."""
+"""A valid integer part, with "_" for each separator: ungrouped, in thousands, or in Indian lakhs and crores."""
 _DECIMALS: Final = re.compile(r"[0-9]*|(?:[0-9]{3} )+[0-9]{1,3}")
+"""Valid decimals: ungrouped, or in threes with spaces."""
 
 
 class AmbiguousError(ValueError):
@@ -57,7 +63,11 @@ class _Typed(NamedTuple):
 
 
 def decimal_mark(language: str) -> Mark:
-    """Return the decimal mark of a language tag, a POSIX locale, or the first language in ``Accept-Language``."""
+    """Return the decimal mark of a language tag, a POSIX locale, or the first language in ``Accept-Language``.
+
+    For example, ``de-DE`` has a comma and ``en_US.UTF-8`` a point. Return None if the mark is uncertain, as for
+    ``de-CH``.
+    """
     name, *subtags = re.split("[-_]", re.split("[,;.@]", language.strip().lower())[0])
     region = next((tag for tag in subtags if len(tag) in (2, 3)), "")
     if _COMMA_LANGUAGES.fullmatch(name):
@@ -69,8 +79,8 @@ def decimal_mark(language: str) -> Mark:
 
 def plain_digits(text: str) -> str:
     """Return a text with ASCII digits and single spaces, and without the direction marks of pasted text."""
-    kept = (one for one in text if unicodedata.category(one) != "Cf")
-    return " ".join("".join(str(unicodedata.decimal(one, one)) for one in kept).split())
+    visible_characters = (character for character in text if unicodedata.category(character) != "Cf")
+    return " ".join("".join(str(unicodedata.decimal(character, character)) for character in visible_characters).split())
 
 
 def read_number(text: str, mark: Mark, *, whole: bool = False) -> str:
@@ -85,16 +95,17 @@ def read_number(text: str, mark: Mark, *, whole: bool = False) -> str:
         AmbiguousError: it has two meanings for this person.
         ValueError: it is not a number.
     """
-    read = _read_integer if whole else _read_decimal
+    parse = _read_integer if whole else _read_decimal
     typed = _split(text)
-    number = None if typed is None else read(typed, mark)
+    number = None if typed is None else parse(typed, mark)
     if number is None:
-        wanted = "a whole number, for example 1000" if whole else f"a number, for example 12{mark or '.'}5"
-        raise ValueError(f"must be {wanted}")
+        expected = "a whole number, for example 1000" if whole else f"a number, for example 12{mark or '.'}5"
+        raise ValueError(f"must be {expected}")
     return number
 
 
 def _split(text: str) -> _Typed | None:
+    """Split a typed number into its sign, body and exponent; None if it does not have that form."""
     parts = _PARTS.fullmatch(plain_digits(text.translate(_SIGNS)))
     if parts is None:
         return None
@@ -102,12 +113,13 @@ def _split(text: str) -> _Typed | None:
 
 
 def _read_integer(typed: _Typed, mark: Mark) -> str | None:
+    """Return an integer in JSON notation; None if the input is not one. Decimals are allowed if they are zeros."""
     if separator := typed.ambiguous_mark:
-        large = typed.sign + typed.body.replace(separator, "")
+        as_thousands = typed.sign + typed.body.replace(separator, "")
         if mark is None:
-            raise AmbiguousError(f"must be a whole number; if {typed.sign}{typed.body} means {large}, type that")
-        # The reader's own grouping is fine. With a decimal mark, "1.000" still more likely means a thousand than one.
-        return None if separator == mark else large
+            raise AmbiguousError(f"must be a whole number; if {typed.sign}{typed.body} means {as_thousands}, type that")
+        # Accept the person's own grouping. Reject their decimal mark even in "1.000", where they may mean a thousand.
+        return None if separator == mark else as_thousands
     digits = _digits_in(typed.body)
     if digits is None or typed.exponent:
         return None
@@ -116,10 +128,14 @@ def _read_integer(typed: _Typed, mark: Mark) -> str | None:
 
 
 def _read_decimal(typed: _Typed, mark: Mark) -> str | None:
+    """Return a number in JSON notation; None if the input is not one.
+
+    The ambiguous form is accepted only with the person's own decimal mark. Otherwise the error offers both readings.
+    """
     if typed.ambiguous_mark not in (None, mark):
         before, after = (typed.sign + typed.body).split(typed.ambiguous_mark)
-        small = before if after == "000" else unambiguous(f"{before}.{after}").replace(".", mark or ".")
-        raise AmbiguousError(f"{typed.sign}{typed.body} can be read in two ways; type {before}{after} or {small}")
+        as_decimal = before if after == "000" else unambiguous(f"{before}.{after}").replace(".", mark or ".")
+        raise AmbiguousError(f"{typed.sign}{typed.body} can be read in two ways; type {before}{after} or {as_decimal}")
     digits = _digits_in(typed.body)
     if digits is None:
         return None
@@ -130,8 +146,8 @@ def _read_decimal(typed: _Typed, mark: Mark) -> str | None:
 
 def _digits_in(body: str) -> tuple[str, str] | None:
     """Return the digits before and after the decimal mark; None if there are none, or they are wrongly grouped."""
-    point = _decimal_mark_in(body)
-    integer, _, decimals = body.rpartition(point) if point else (body, "", "")
+    mark = _decimal_mark_in(body)
+    integer, _, decimals = body.rpartition(mark) if mark else (body, "", "")
     if not (integer or decimals):
         return None
     separators = set(re.findall("[^0-9]", integer))
@@ -158,5 +174,5 @@ def unambiguous(number: str) -> str:
 
 
 def shown_to(mark: Mark, number: str) -> str:
-    """Format a number in English notation for a reader with this decimal mark."""
+    """Return a number in English notation as it is if the reader's mark is a point, otherwise made `unambiguous`."""
     return number if mark == "." else unambiguous(number)

@@ -1,4 +1,8 @@
-"""A run as its parent shows it: its title, and one word for what it is doing. Pure."""
+"""Summarizes a child run for the page of its parent: a title, and one word for what the run is doing. Pure.
+
+That word is the run's *activity*, which is more specific than its status. For example, a run that is ``awaiting`` may
+be ``waiting`` or ``paused``.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +26,7 @@ STATUS_BY_ACTIVITY: Final = {
     "cancelled": "cancelled",
     "completed": "completed",
 }
-"""The status that each activity looks like, the most urgent first."""
+"""The status in whose style each activity is shown. The most urgent activity is first."""
 ACTIVITY_BY_STATUS: Final = {"pending": "queued", "in-progress": "running", "awaiting": "waiting"}
 """The usual activity of an unfinished run. That of an ended run is its status."""
 
@@ -48,7 +52,10 @@ class Outline(NamedTuple):
 
     @property
     def activity(self) -> str:
-        """A key of `STATUS_BY_ACTIVITY`. A queued run is waiting for a worker, its limit or that of a step."""
+        """The run's activity: a key of `STATUS_BY_ACTIVITY`.
+
+        A ``queued`` run is waiting for a worker, or for a slot under its own limit or that of a step.
+        """
         if self.has_ended:
             return self.status
         if self.is_cancelling:

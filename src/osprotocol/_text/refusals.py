@@ -1,4 +1,8 @@
-"""Texts that say no. A graph takes them for true in ``if interrupt(...)``, so people are asked what they mean."""
+"""Detects a typed answer that means "no", in several languages.
+
+LangGraph code often tests an answer with ``if interrupt(...)``. Any non-empty text is true there, so typing "no" would
+approve. The CLI, the console and the tools for agents use `is_refusal` to warn, or to ask what the person means.
+"""
 
 from __future__ import annotations
 
@@ -14,10 +18,15 @@ _REFUSAL = re.compile(
     re.IGNORECASE | re.VERBOSE,
 )
 _READ_CHARACTERS = 100
+"""How many characters at the start of an answer are examined."""
 
 TEXT_IS_TRUE = "any text counts as true in 'if interrupt(...)'"
+"""The explanation that such warnings share."""
 
 
 def is_refusal(answer: object) -> bool:
-    """Return whether an answer is a text whose first or second word refuses. Never decide by this; only ask or warn."""
+    """Return whether an answer is a text whose first or second word is a refusal.
+
+    This is a guess: "no problem" matches too. Use it only to ask or warn, never to decide.
+    """
     return isinstance(answer, str) and _REFUSAL.match(answer[:_READ_CHARACTERS]) is not None

@@ -1,4 +1,8 @@
-"""What a retry does with the sagas that have rolled back, in sentences for the console and the terminal."""
+"""Words what a retry does with sagas that have rolled back, for the console and the terminal.
+
+A retry normally keeps completed steps. But the steps of a saga that has rolled back were undone, so they run again, and
+people need to know that. The shared phrases are constants in `errors/_prices.py`.
+"""
 
 from __future__ import annotations
 
@@ -22,18 +26,18 @@ class RepeatedSagas(NamedTuple):
 
     @property
     def total(self) -> int:
-        """How many there are."""
+        """The number of repeated sagas in the run and its descendants."""
         return self.own + self.in_children
 
 
 def before_retry(sagas: RepeatedSagas | None) -> str:
-    """Return what a retry will do with the sagas; "" if it repeats none, and the general rule if they are unknown."""
+    """Return the notice to show before a retry: "" if no saga is repeated, and the general rule if `sagas` is None."""
     if sagas is None:
         return f"{_prices.RETRY.capitalize()}."
     if not sagas.total:
         return ""
-    kept = " The other completed steps do not run again." if sagas.keeps_work else ""
-    return f"{_rollbacks(sagas).capitalize()}. In a retry, {_repetition(sagas)}.{kept}"
+    kept_sentence = " The other completed steps do not run again." if sagas.keeps_work else ""
+    return f"{_rollbacks(sagas).capitalize()}. In a retry, {_repetition(sagas)}.{kept_sentence}"
 
 
 def after_retry(sagas: RepeatedSagas | None) -> str:
@@ -42,12 +46,12 @@ def after_retry(sagas: RepeatedSagas | None) -> str:
         return f"This is the new run. {_prices.RETRY.capitalize()}."
     if not sagas.total:
         return "This is the new run. It keeps the completed steps of the old run."
-    kept = " It keeps the other completed steps of the old run." if sagas.keeps_work else ""
-    return f"This is the new run. {repetition_clause(sagas).capitalize()}.{kept}"
+    kept_sentence = " It keeps the other completed steps of the old run." if sagas.keeps_work else ""
+    return f"This is the new run. {repetition_clause(sagas).capitalize()}.{kept_sentence}"
 
 
 def repetition_clause(sagas: RepeatedSagas | None) -> str:
-    """Return that sagas were rolled back and run again, in lower case; "" if there are none, or they are unknown."""
+    """Return a clause such as ``a saga was rolled back, so ...``; "" if there are no such sagas, or `sagas` is None."""
     return f"{_rollbacks(sagas)}, so {_repetition(sagas)}" if sagas is not None and sagas.total else ""
 
 

@@ -1,6 +1,10 @@
-"""The wording of a run's and a request's state, for the terminal, the console, notifications and agents. Pure.
+"""Words the state of runs and requests, for the terminal, the console, notifications and agents. Pure.
 
-Each surface has its own layout and escaping, and takes the words from here.
+Each of those has its own layout and escaping, but takes the words from here, so that they all agree. Many of the
+functions are also called by name from the console's templates (see `server/console/rendering.py`).
+
+A *wait* is an entry of `RunSnapshot.waiting_on`; its kind ``place`` means a slot under a limit. A run is *stuck* if
+`RunSnapshot.stuck` says why it cannot continue, in the form "cause; remedy".
 """
 
 from __future__ import annotations
@@ -29,6 +33,7 @@ from osprotocol.protocol.snapshot import Retrying, RunSnapshot, Waiting
 NEEDS_DEVELOPER: Final = "a developer must look at it"
 HIDDEN_FAILURE: Final = "a child run of another workflow did not complete"
 _WRAPPER_ERRORS: Final = ("StepFailedError", "TerminalError", "RunTimedOutError", "ChildFailedError")
+"""The library's errors that only wrap a message, so that their names tell the reader nothing."""
 _ENDING_BY_STATUS: Final = {"completed": "has completed", "failed": "has failed", "cancelled": "was cancelled"}
 _WORDS_BY_LIMIT_REASON: Final = {"concurrency": "all slots in use", "rate": "rate used up", "pause": "paused"}
 WHEN_LIMIT_ALLOWS: Final = "when its limit allows"
@@ -89,7 +94,9 @@ def awaited(wait: Waiting) -> str:
     """Return what a run waits for, as the object of "waits for": ``message paid``, ``a place, 2 ahead``."""
     match wait.kind:
         case "message":
+            # A call is a message whose name has a special suffix. The prompt is that name.
             return f"{'call' if (wait.prompt or '').endswith(calls.SUFFIX) else 'message'} {wait.prompt}"
+        # Steps wait for their limit. In the next case, the run waits for its own.
         case "place" if wait.limit is not None:
             return wait.prompt or wait.limit
         case "place":
@@ -118,11 +125,11 @@ def describe_limit_wait(limit: str, step: str, reason: str) -> str:
     return f"limit {limit!r}{of_step} ({limit_reason_words(reason)})"
 
 
-def describe_limited_steps(lane: QueueHealth) -> str:
+def describe_limited_steps(health: QueueHealth) -> str:
     """Return which limits the steps of a workflow wait for: ``3 steps waiting for limit 'carrier' (paused)``."""
     return ", ".join(
         f"{count(waiting.steps, 'step')} waiting for limit {waiting.limit!r} ({limit_reason_words(waiting.reason)})"
-        for waiting in lane.limited_steps
+        for waiting in health.limited_steps
     )
 
 
@@ -134,8 +141,8 @@ def error_text(run: RunSnapshot) -> str:
 def failed_try(retrying: Retrying) -> str:
     """Return what failed last, and why: ``try 3 of step sync failed: ConnectionError: refused``."""
     number, error = retrying.failures, retrying.error
-    what = f"attempt {number}" if retrying.step is None else f"try {number} of step {retrying.step}"
-    return with_items(f"{what} failed: {error_line(error.type, error.message)}", items_in(error.details))
+    subject = f"attempt {number}" if retrying.step is None else f"try {number} of step {retrying.step}"
+    return with_items(f"{subject} failed: {error_line(error.type, error.message)}", items_in(error.details))
 
 
 def next_try(until: timedelta) -> str:
@@ -151,13 +158,13 @@ def try_waits_for_limit(run: RunSnapshot, now: datetime) -> bool:
 
 
 def next_try_of(run: RunSnapshot, now: datetime) -> str:
-    """As `next_try`, for a run that retries. A try that is due may still wait for its limit."""
+    """Return when a retrying run tries next. A try that is due may still be waiting for its limit."""
     assert run.retrying is not None
     return f"next try {WHEN_LIMIT_ALLOWS}" if try_waits_for_limit(run, now) else next_try(run.retrying.next_at - now)
 
 
 def error_line(type: str, message: str) -> str:
-    """Return an error in one bounded line. The names of our wrapper errors add nothing, and are left out."""
+    """Return an error as ``Type: message``, truncated. The type is left out if it is one of `_WRAPPER_ERRORS`."""
     text = message if type in _WRAPPER_ERRORS and message else f"{type}: {message}"
     return text if len(text) <= limits.ERROR_CHARACTERS else f"{text[: limits.ERROR_CHARACTERS - 1]}…"
 
@@ -166,7 +173,10 @@ def error_line(type: str, message: str) -> str:
 
 
 def starters_text(names: tuple[str, ...], before: str = "") -> str:
-    """Return a run's starters after some words; "" without any. The first is often only an application's user."""
+    """Return `before`, followed by the people who started a run; "" if there are none.
+
+    Up to ten are listed, because the first is often only the user that an application connects as.
+    """
     return before + listed(names, most=10) if names else ""
 
 
@@ -176,16 +186,16 @@ def excluded_from(request: Request) -> list[str]:
 
 
 def now_asked(request: Request) -> list[str]:
-    """Return the approvers, with reassignments applied."""
-    instead = {one.by: one.to for one in request.delegations if one.reassigned}
-    return [instead.get(name, name) for name in request.approvers]
+    """Return the approvers, with each person who has reassigned the request replaced by their delegate."""
+    delegate_by_approver = {delegation.by: delegation.to for delegation in request.delegations if delegation.reassigned}
+    return [delegate_by_approver.get(name, name) for name in request.approvers]
 
 
 def outstanding(request: Request) -> list[str]:
     """Return the named approvers who can still answer, and the groups whose members can."""
-    answered = [name for one in request.responses for name in (one.by, one.on_behalf_of) if name]
-    gone = set(map(name_key, (*answered, *excluded_from(request))))
-    return [name for name in now_asked(request) if name_key(name) not in gone]
+    voters = [name for response in request.responses for name in (response.by, response.on_behalf_of) if name]
+    unavailable = set(map(name_key, (*voters, *excluded_from(request))))
+    return [name for name in now_asked(request) if name_key(name) not in unavailable]
 
 
 def approvals_of(request: Request) -> int:
@@ -193,9 +203,9 @@ def approvals_of(request: Request) -> int:
     return sum(response.approved is True for response in request.responses)
 
 
-def tally(given: int, required: int, noun: str = "approval") -> str:
+def tally(approvals: int, required: int, noun: str = "approval") -> str:
     """Return a count of votes: ``1 of 2 approvals``."""
-    return f"{given} of {count(required, noun)}"
+    return f"{approvals} of {count(required, noun)}"
 
 
 def vote_word(response: Response) -> str:
@@ -207,13 +217,15 @@ def vote_word(response: Response) -> str:
 
 def missing_answers(request: Request) -> str:
     """Return what an open approval or input lacks: ``1 more approval from Ben``, ``an answer``."""
-    what = "an answer"
+    missing = "an answer"
     if request.kind == "approval":
-        given = approvals_of(request)
-        left = max(1, request.required_approvals - given)
-        what = count(left, "more approval") if given else "an approval" if left == 1 else f"{left} approvals"
+        approvals = approvals_of(request)
+        needed = max(1, request.required_approvals - approvals)
+        missing = (
+            count(needed, "more approval") if approvals else "an approval" if needed == 1 else f"{needed} approvals"
+        )
     names = outstanding(request)
-    return f"{what} from {listed(names)}" if names else what
+    return f"{missing} from {listed(names)}" if names else missing
 
 
 def missing_voters(request: Request) -> str:
@@ -221,18 +233,21 @@ def missing_voters(request: Request) -> str:
     needed = request.required_approvals - approvals_of(request)
     if not request.approvers:
         return f"{needed}{' more' if request.responses else ''} {'person' if needed == 1 else 'people'}"
-    left = outstanding(request)
-    names = ", ".join(left)
-    return names if len(left) <= needed else f"{needed} of {names}"
+    candidates = outstanding(request)
+    names = ", ".join(candidates)
+    return names if len(candidates) <= needed else f"{needed} of {names}"
 
 
 def lasting_message(request: Request | RequestState) -> str | None:
-    """Return the message of a request without the problem of an earlier answer."""
+    """Return the message of a request, without the part that says why it was asked again.
+
+    Only a request with a revision above 1 has been asked again. `_lifecycle/notices.py` defines the parts.
+    """
     return request.message if request.revision == 1 else parse_notice(request.message)._replace(problem=None).text
 
 
 def note_of(request: Request | RequestState) -> str:
-    """Return the message of a request, after what kind of message it is; "" if it has none that still applies."""
+    """Return the message of a request for display, prefixed with its kind; "" if no message still applies."""
     message = request.message if request.status == "open" else lasting_message(request)
     is_reopened = request.status == "open" and request.revision > 1
     return parse_notice(message).shown(is_reopened=is_reopened) if message else ""
@@ -249,7 +264,7 @@ def on_expiry(kind: str, auto_approve: bool) -> str:
 
 
 def receipt(request: Request, me: str = "") -> str:
-    """Return the outcome of a request for the reader `me`, without its time: ``You and Ben approved this``.
+    """Return the outcome of a request for the reader named `me`, such as ``You and Ben approved this``.
 
     While the request is open, return the reader's own vote, or "" if there is none.
     """
@@ -259,13 +274,18 @@ def receipt(request: Request, me: str = "") -> str:
         return f"This expired without a decision, so it was {expiry_verdict(request.auto_approve_on_timeout)}"
     if request.status == "cancelled":
         return "This was withdrawn, because the run ended or no longer needs an answer"
-    mine = [one.approved for one in request.responses if identity(one.by) == identity(me)]
+    my_votes = [response.approved for response in request.responses if identity(response.by) == identity(me)]
     if request.status == "open":
-        return f"You {'approved' if mine[-1] else 'rejected'} this" if mine else ""
-    wanted = {"approved": True, "rejected": False}.get(request.status)
-    by = [one.by for one in request.responses if one.approved is wanted and identity(one.by) != identity(me)]
-    by = ["You", *by] if wanted in mine else by
-    return f"{listed(by, most=8)} {request.status} this" if by else f"This was {request.status}"
+        return f"You {'approved' if my_votes[-1] else 'rejected'} this" if my_votes else ""
+    # For an answered input this is None, which is also the `approved` of its responses.
+    deciding_vote = {"approved": True, "rejected": False}.get(request.status)
+    names = [
+        response.by
+        for response in request.responses
+        if response.approved is deciding_vote and identity(response.by) != identity(me)
+    ]
+    names = ["You", *names] if deciding_vote in my_votes else names
+    return f"{listed(names, most=8)} {request.status} this" if names else f"This was {request.status}"
 
 
 def describe_pause(kind: str, name: str) -> str:
@@ -274,7 +294,7 @@ def describe_pause(kind: str, name: str) -> str:
 
 
 def is_pause(stuck: str | None) -> bool:
-    """Return whether the reason why a run is stuck is one of `describe_pause`."""
+    """Return whether the reason why a run is stuck is a text from `describe_pause`."""
     return re.match(r"(queue|workflow) '[^']+' is paused;", stuck or "") is not None
 
 
@@ -284,6 +304,9 @@ def split_stuck(stuck: str) -> tuple[str, str]:
     return cause, remedy.removeprefix(" ")
 
 
-def without_hidden_child(text: str, sees: Callable[[str], bool]) -> str:
-    """Return a text, or a replacement if it quotes the error of a child run whose workflow is hidden."""
-    return text if all(map(sees, failed_child_workflows(text))) else HIDDEN_FAILURE
+def without_hidden_child(text: str, may_see: Callable[[str], bool]) -> str:
+    """Return a text, or `HIDDEN_FAILURE` if it quotes the error of a child run that the reader may not see.
+
+    `may_see` takes the name of a workflow.
+    """
+    return text if all(map(may_see, failed_child_workflows(text))) else HIDDEN_FAILURE

@@ -1,6 +1,8 @@
-"""Titles: a one-line description of a run or a step, built from its arguments.
+"""Implements the ``title`` option: a one-line description of a run or a step, built from its arguments.
 
-A template names parts of the arguments in their JSON form. Rendering it runs no user code and cannot fail.
+A template such as ``Refund {order.amount} EUR`` has *fields* that name parts of the arguments in their JSON form.
+`Title` checks the fields against the parameters' types when it is created, so that a typo fails early. Rendering runs
+no user code, cannot fail, and masks secrets.
 """
 
 from __future__ import annotations
@@ -21,15 +23,23 @@ from osprotocol._values.schemas.reader import branches_at, child_branches, types
 from osprotocol.errors import InvalidOptionError
 
 _FIELD = re.compile(r"[^\W\d]\w*(?:\.\w+|\[[^\[\]]+\])*")
+"""A valid field: a name, followed by any number of ``.name`` or ``[key]``."""
 _PARTS = re.compile(r"\[([^\[\]]+)\]|(\w+)")
+"""One part of a field: a key in brackets (group 1) or a name (group 2)."""
 _INDEX = re.compile(r"[0-9]{1,9}")
 _MISSING = object()
 _SCANNED_CHARACTERS = 8_192
-"""How many characters of a value are scanned for tokens before the title is truncated."""
+"""How many characters of a value are scanned for secrets before the title is truncated."""
 
 
 class _Field(NamedTuple):
-    """A reference to a part of the arguments; `is_secret` if its type marks it as secret."""
+    """A reference to a part of the arguments.
+
+    Attributes:
+        text: the field as written, without braces, such as ``items[0].name``.
+        path: its parts, such as ``("items", "0", "name")``.
+        is_secret: whether a type along the path is declared as secret.
+    """
 
     text: str
     path: tuple[str, ...]
@@ -62,7 +72,9 @@ class Title:
         ]
         self.names = {field.path[0] for _, field in self._pieces if field is not None}
         self.defaults = {
-            one.name: one.default for one in parameters if one.name in self.names and one.default is not one.empty
+            parameter.name: parameter.default
+            for parameter in parameters
+            if parameter.name in self.names and parameter.default is not parameter.empty
         }
 
     def of(self, arguments: Mapping[str, Any]) -> str:
@@ -70,6 +82,7 @@ class Title:
         text = "".join(
             literal if field is None else literal + _value_text(field, arguments) for literal, field in self._pieces
         )
+        # Replace NUL characters and lone surrogates, which a database may reject.
         line = " ".join(redact_text(text).replace("\x00", "␀").split()).encode("utf-8", "replace").decode()
         limit = limits.TITLE_CHARACTERS
         return line if len(line) <= limit else f"{line[: limit - 1]}…"
@@ -83,46 +96,52 @@ def _parse(option: str, text: Any) -> list[tuple[str, str | None]]:
     """
     if not isinstance(text, str) or not text.strip():
         raise InvalidOptionError(option, f"must be a text, not {text!r:.60}")
-    found = []
+    pieces = []
     try:
-        for literal, field, form, conversion in Formatter().parse(text):
-            if field is not None and (form or conversion or not _FIELD.fullmatch(field)):
+        for literal, field, format_spec, conversion in Formatter().parse(text):
+            if field is not None and (format_spec or conversion or not _FIELD.fullmatch(field)):
                 advice = "name only arguments and their parts, such as {order.amount} or {items[0]}"
                 raise InvalidOptionError(option, f"{text!r:.60} is not allowed; {advice}")
-            found.append((literal, field))
+            pieces.append((literal, field))
     except ValueError as error:
         raise InvalidOptionError(option, f"{text!r:.60} is not valid: {error}; write {{{{ for a brace") from None
-    return found
+    return pieces
 
 
 def _resolve_field(option: str, text: str, parameters: Sequence[Parameter], types: Mapping[str, Any]) -> _Field:
-    """Resolve a field against the parameters' types, as far as is possible without arguments.
+    """Check a field against the parameters' types, and return it. A field whose type is unknown is accepted.
 
     Raises:
-        InvalidOptionError: it names nothing, or an object or a list.
+        InvalidOptionError: the field names nothing, or names an object or a list.
     """
-    first, *rest = path = tuple(inner or name for inner, name in _PARTS.findall(text))
-    named = [one.name for one in parameters if one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD)]
-    if first not in named:
-        if any(one.kind is one.VAR_KEYWORD for one in parameters):
+    argument_name, *rest = path = tuple(key or name for key, name in _PARTS.findall(text))
+    parameter_names = [
+        parameter.name
+        for parameter in parameters
+        if parameter.kind not in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD)
+    ]
+    if argument_name not in parameter_names:
+        if any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters):
             return _Field(text, path)
-        has = f"the arguments are {', '.join(named)}" if named else "there are no arguments"
-        raise InvalidOptionError(option, f"{{{text}}} names no argument; {has}")
-    schemas = _schemas_of(types.get(first, Any))
+        hint = f"the arguments are {', '.join(parameter_names)}" if parameter_names else "there are no arguments"
+        raise InvalidOptionError(option, f"{{{text}}} names no argument; {hint}")
+    schemas = _schemas_of(types.get(argument_name, Any))
+    # Follow the path through each schema. `branches` are the schemas that may apply so far: several for a union.
     for root in schemas:
-        found = branches_at(root)
-        is_secret = is_declared_secret(found)
+        branches = branches_at(root)
+        is_secret = is_declared_secret(branches)
         for part in rest:
-            items = child_branches(found, int(part), root) if _INDEX.fullmatch(part) else []
-            found = items + child_branches(found, part, root)
-            is_secret = is_secret or is_declared_secret(found)
-        kinds = {kind for one in found for kind in types_of(one)} - {"null"}
-        if kinds and kinds <= {"object", "array"}:
+            # Digits may be the index of a list or the key of a dict.
+            item_branches = child_branches(branches, int(part), root) if _INDEX.fullmatch(part) else []
+            branches = item_branches + child_branches(branches, part, root)
+            is_secret = is_secret or is_declared_secret(branches)
+        json_types = {json_type for branch in branches for json_type in types_of(branch)} - {"null"}
+        if json_types and json_types <= {"object", "array"}:
             raise InvalidOptionError(option, f"{{{text}}} is an object or a list; name a part of it")
-        if found:
+        if branches:
             return _Field(text, path, is_secret)
     if schemas:
-        raise InvalidOptionError(option, f"{{{text}}} names nothing that {first!r} has")
+        raise InvalidOptionError(option, f"{{{text}}} names nothing that {argument_name!r} has")
     return _Field(text, path)
 
 
@@ -133,10 +152,10 @@ class _QuietSchemaGenerator(GenerateJsonSchema):
         pass
 
 
-def _schemas_of(kind: Any) -> list[dict[str, Any]]:
+def _schemas_of(annotation: Any) -> list[dict[str, Any]]:
     """Return a type's JSON Schemas by field name and by alias; empty if it has no schema, or none yet."""
     try:
-        adapter: TypeAdapter[Any] = TypeAdapter(kind)
+        adapter: TypeAdapter[Any] = TypeAdapter(annotation)
         return [
             adapter.json_schema(by_alias=by_alias, schema_generator=_QuietSchemaGenerator, mode="serialization")
             for by_alias in (False, True)

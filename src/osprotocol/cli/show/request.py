@@ -31,7 +31,7 @@ def write_request(request: Request) -> None:
             "Kind": request.kind,
             "Status": request.status,
             "Prompt": request.prompt,
-            "Changed": summary(changes_of(request), most=20),
+            "Changed": summary(changes_of(request), limit=20),
             "Started by": starters_text(request.started_by),
             "Approvers": ", ".join(request.approvers),
             "Not by": ", ".join(excluded_from(request)),

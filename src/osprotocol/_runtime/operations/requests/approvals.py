@@ -216,7 +216,7 @@ class _ApprovalCall(RequestCall):
         approved = with_random_parts(decode(request.answer), converted, converted_again)
         if changes := conversions_between(approved, converted, decode(request.schema) or {}):
             text = f"the type in edit= converted what was approved in request {request.id} into something else"
-            self.attempt.claim.warn_once(f"{text}: {summary(changes, most=10)}")
+            self.attempt.claim.warn_once(f"{text}: {summary(changes, limit=10)}")
 
     def approved_value(self, outcome: str) -> Any:
         """Return the approved value in a stored outcome as the type of ``edit=``; None if the call has no ``edit=``.
