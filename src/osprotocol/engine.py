@@ -473,7 +473,7 @@ class Engine(Protocol):
         raise NotSupportedError("execution.stream", self.name)
 
     async def read_events(self, run_id: str | None, after: int, limit: int) -> list[Event]:
-        """What there is now of `events`, at most `limit`; a negative `limit` gives the newest ones."""
+        """Return up to `limit` stored events; see `events` for `after`. A negative `limit` returns the newest."""
 
     async def read_heads(self, run_id: str, after: int, limit: int) -> list[EventHead]:
         """Return the same events as `read_events`, without their potentially large values."""
@@ -519,7 +519,7 @@ class Engine(Protocol):
         """Return the failed runs that were not retried, grouped by reason. The arguments are as for `histogram`."""
 
     async def histogram(self, filter: Filter, columns: int) -> Histogram:
-        """How many runs ended when, in the last day unless the filter says when they ended."""
+        """Count the ended runs in `columns` time buckets, over the last day unless the filter bounds their end."""
 
     async def problems(self) -> list[str]:
         """Return the reasons why the engine cannot accept work at the moment; empty if it is healthy."""

@@ -201,7 +201,7 @@ class Responder:
 
 
 def check_text(text: str | None, what: str) -> str | None:
-    """Return a text, such as a reason, after checking its length. `name` names it in the error.
+    """Return a text, such as a reason, after checking its length. `what` names it in the error.
 
     Raises:
         LimitExceededError: the text is longer than TEXT_CHARACTERS.

@@ -528,7 +528,7 @@ class HttpEngine:
     async def _has_ended(self, run_id: str, after: int, first: int) -> bool:
         """Return whether a run has ended and all its events have been yielded.
 
-        `after` is the number of the last yielded event, and `initial_after` is where the iterator began.
+        `after` is the number of the last yielded event, and `first` is where the iterator began.
 
         Raises:
             StoreError: an event that was yielded no longer exists, because a database failover has lost it.

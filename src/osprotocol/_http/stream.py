@@ -93,7 +93,7 @@ class Stream:
                 self._on_refused()
             except UnreachableError as error:
                 failure_reason = str(error)
-            # noqa: BLE001 - no error may end the listening
+            # No error may end the listening.
             except Exception as error:  # noqa: BLE001
                 failure_reason = describe(error)
                 self._errors.report("cannot read live events, trying again", error)

@@ -177,7 +177,7 @@ class Watches:
             pass
         except (NotSignedInError, NotPermittedError) as error:
             _log.warning("no longer watching run %s: %s", run_id, error)
-        # noqa: BLE001 - without a retry, the run's handles would wait forever
+        # Retry after any other error, or the run's handles would wait forever.
         except Exception as error:  # noqa: BLE001
             if should_warn:
                 _log.warning("cannot read run %s, trying again: %s", run_id, describe(error))

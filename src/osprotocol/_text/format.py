@@ -64,13 +64,13 @@ def count(number: int, singular: str, plural: str | None = None) -> str:
     return f"{number:,} {singular if number == 1 else plural or singular + 's'}"
 
 
-def listed(names: list[str] | tuple[str, ...], most: int = 3) -> str:
+def listed(names: list[str] | tuple[str, ...], limit: int = 3) -> str:
     """Join names for a sentence: ``Ada, Ben and 4 more``."""
     if len(names) <= 1:
         return "".join(names)
-    if len(names) <= most:
+    if len(names) <= limit:
         return f"{', '.join(names[:-1])} and {names[-1]}"
-    return f"{', '.join(names[: most - 1])} and {len(names) - most + 1} more"
+    return f"{', '.join(names[: limit - 1])} and {len(names) - limit + 1} more"
 
 
 def share(part: int, whole: int) -> str:

@@ -58,8 +58,8 @@ class _Typed(NamedTuple):
     @property
     def ambiguous_mark(self) -> str | None:
         """The point or comma that may be either a decimal mark or grouping."""
-        found = _AMBIGUOUS.fullmatch(self.body)
-        return found[2] if found and not self.exponent else None
+        match = _AMBIGUOUS.fullmatch(self.body)
+        return match[2] if match and not self.exponent else None
 
 
 def decimal_mark(language: str) -> Mark:

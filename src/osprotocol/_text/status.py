@@ -177,7 +177,7 @@ def starters_text(names: tuple[str, ...], before: str = "") -> str:
 
     Up to ten are listed, because the first is often only the user that an application connects as.
     """
-    return before + listed(names, most=10) if names else ""
+    return before + listed(names, limit=10) if names else ""
 
 
 def excluded_from(request: Request) -> list[str]:
@@ -285,7 +285,7 @@ def receipt(request: Request, me: str = "") -> str:
         if response.approved is deciding_vote and identity(response.by) != identity(me)
     ]
     names = ["You", *names] if deciding_vote in my_votes else names
-    return f"{listed(names, most=8)} {request.status} this" if names else f"This was {request.status}"
+    return f"{listed(names, limit=8)} {request.status} this" if names else f"This was {request.status}"
 
 
 def describe_pause(kind: str, name: str) -> str:

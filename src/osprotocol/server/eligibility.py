@@ -84,7 +84,7 @@ async def voter_slot_or_denial(state: ScopedState, request: Request) -> VoterSlo
         case DenialReason.TAKEN:
             return "Your deputy already answered for you."
         case DenialReason.NOT_NAMED:
-            return f"Only {format.listed(now_asked(request), most=8)} can answer this."
+            return f"Only {format.listed(now_asked(request), limit=8)} can answer this."
         case DenialReason.NOT_BY:
             return "Another person must answer this."
         case DenialReason.FOUR_EYES | DenialReason.OWN_RUN:

@@ -55,7 +55,7 @@ def folded_in(*parts: Markup) -> str:
     amounts: Counter[str] = Counter()
     for number, unit in _FOLDED.findall("".join(parts)):
         amounts[unit] += int(number)
-    return format.listed([format.count(number, unit.removesuffix("s")) for unit, number in amounts.items()], most=5)
+    return format.listed([format.count(number, unit.removesuffix("s")) for unit, number in amounts.items()], limit=5)
 
 
 def is_document(value: Any) -> bool:
