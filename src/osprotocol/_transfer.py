@@ -105,10 +105,8 @@ def _count_on(postgres: Connection, address: Address) -> None:
     """Advance PostgreSQL's sequences past the copied keys, so that new rows get higher ones."""
     postgres.execute(f'SELECT setval(\'"{address.schema}".journal_ids\', max(id)) FROM "{address.schema}".journal')  # noqa: S608
     for table, column in _NUMBERED:
-        relation = f'"{address.schema}".{table}'
-        postgres.execute(
-            f"SELECT setval(pg_get_serial_sequence('{relation}', '{column}'), max({column})) FROM {relation}"
-        )  # noqa: S608
+        target = f'"{address.schema}".{table}'
+        postgres.execute(f"SELECT setval(pg_get_serial_sequence('{target}', '{column}'), max({column})) FROM {target}")  # noqa: S608
 
 
 def save(address: Address, target: Path, now: int) -> None:
